@@ -72,25 +72,27 @@ spec:
             x-kubernetes-preserve-unknown-fields: true
             properties:
               backup:
-                description: Without it, nothing is backed up.
+                description: Backup settings. Without them, nothing is backed up.
                 type: object
                 required:
                 - schedule
                 - target
                 x-kubernetes-validations:
                 - rule: '!has(self.retentionPolicy) || !has(self.retention)'
-                  message: 'expected either retention or retentionPolicy: they are the same'
+                  message: expected either retention or its alias retentionPolicy, not both
                   fieldPath: .retentionPolicy
                 - rule: '!(has(self.trustedKeys) && self.trustedKeys.size() > 0) || has(self.signing)'
-                  message: 'expected signing beside it: without a signature this cluster''s own backups do not count'
+                  message: 'expected signing to be set too: this cluster''s own backups are not trusted unless they
+                    are signed'
                   fieldPath: .trustedKeys
                 - rule: '!has(self.prune) || has(self.retention) || has(self.retentionPolicy)'
-                  message: 'expected retention beside it: without rules nothing is deleted'
+                  message: 'expected retention to be set too: without rules, nothing is deleted'
                   fieldPath: .prune
                 - rule: '!(has(self.copy) && has(self.copy.target) && has(self.copy.target.pathPrefix) && self.copy.target.pathPrefix
                     != '''') || (has(self.copy) && has(self.copy.target.pathPrefix) ? self.copy.target.pathPrefix
                     : '''') == (has(self.target.pathPrefix) ? self.target.pathPrefix : '''')'
-                  message: 'expected no other target.pathPrefix than that of the backups: copies keep their keys'
+                  message: 'expected target.pathPrefix to be empty or to match the primary target''s: copies keep
+                    their keys'
                   fieldPath: .copy
                 - rule: '!has(self.copy) || !(((((has(self.copy) ? self.copy.target.provider.lowerAscii() : '''')
                     == self.target.provider.lowerAscii() && (has(self.copy) && has(self.copy.target.endpoint) ?
@@ -100,24 +102,24 @@ spec:
                     : '''') == (has(self.target.azure) ? self.target.azure.storageAccount : '''')) && (has(self.copy)
                     && has(self.copy.target.path) ? self.copy.target.path : '''') == (has(self.target.path) ? self.target.path
                     : ''''))'
-                  message: expected another bucket or folder than that of the backups
+                  message: expected a different bucket or folder from the primary target's
                   fieldPath: .copy
                 - rule: '!(has(self.jwtAuthRole) && self.jwtAuthRole != '''') || !has(self.auth)'
-                  message: expected one login, and there is auth beside it
+                  message: expected only one login, but auth is also set
                   fieldPath: .jwtAuthRole
                 - rule: '!(has(self.tokenSecretRef) && has(self.tokenSecretRef.name) && self.tokenSecretRef.name
                     != '''') || !has(self.auth)'
-                  message: expected one login, and there is auth beside it
+                  message: expected only one login, but auth is also set
                   fieldPath: .tokenSecretRef
                 - rule: '!self.schedule.matches(r''^ *(CRON_)?TZ='') || !has(self.timeZone) || self.timeZone ==
                     ''UTC'' || (has(self.timeZone) && self.schedule.contains(''TZ='' + self.timeZone + '' ''))'
-                  message: expected one time zone, and the schedule names another beside it
+                  message: expected one time zone, but the schedule specifies a different one
                   fieldPath: .timeZone
                 properties:
                   schedule:
                     type: string
                     minLength: 1
-                    description: Five fields of cron, a name as @daily, or "@every 5m".
+                    description: A cron expression with five fields, a name such as @daily, or "@every 5m".
                     maxLength: 256
                     x-kubernetes-validations:
                     - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?: .*)?|[^
@@ -134,16 +136,16 @@ spec:
                       message: expected five fields (minute 0-59, hour 0-23, day of month 1-31, month 1-12 or JAN-DEC,
                         day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every 5m"
                   target:
-                    description: Where backups go.
+                    description: Where backups are stored.
                     type: object
                     x-kubernetes-validations:
                     - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS', 'Gcs',
                         'azure', 'AZURE', 'Azure']
-                      message: expected the folder, for provider file
+                      message: expected a folder, which provider file requires
                       fieldPath: .path
                     - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs', 'GCS',
                         'Gcs', 'azure', 'AZURE', 'Azure'])
-                      message: expected a text that is not empty, and it is missing
+                      message: expected a bucket name, but the field is missing
                       fieldPath: .bucket
                     - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                       message: expected only with provider s3
@@ -153,21 +155,24 @@ spec:
                       fieldPath: .s3
                     - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
                         in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                      message: 'expected a class that can be read at once: receipts, verify and restore read it'
+                      message: 'expected a class with immediate access: receipts, verify and restore need to read
+                        the objects'
                       fieldPath: .storageClass
                     - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                       message: expected only with provider gcs
                       fieldPath: .gcs
                     - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
                         ''Gcs''])'
-                      message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
+                      message: 'expected no value with provider gcs: Google Cloud Storage has no object tags; use
+                        metadata'
                       fieldPath: .tags
                     - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                       message: expected only with provider azure
                       fieldPath: .azure
                     - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass) &&
                         self.storageClass in [''Archive'', ''archive''])'
-                      message: 'expected a class that can be read at once: receipts, verify and restore read it'
+                      message: 'expected a class with immediate access: receipts, verify and restore need to read
+                        the objects'
                       fieldPath: .storageClass
                     - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'', ''File'']'
                       message: expected only with provider file
@@ -178,49 +183,51 @@ spec:
                       fieldPath: .requireMount
                     - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in [''file'',
                         ''FILE'', ''File''])'
-                      message: 'expected none with provider file: a folder has no such option'
+                      message: 'expected no value with provider file: folders do not support this option'
                       fieldPath: .storageClass
                     - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
                         ''File''])'
-                      message: 'expected none with provider file: a folder has no such option'
+                      message: 'expected no value with provider file: folders do not support this option'
                       fieldPath: .tags
                     - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
                         ''FILE'', ''File''])'
-                      message: 'expected none with provider file: a folder has no such option'
+                      message: 'expected no value with provider file: folders do not support this option'
                       fieldPath: .metadata
                     - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
-                      message: 'expected none with provider file: files cannot be locked; use snapshots of the volume'
+                      message: 'expected no value with provider file: files cannot be locked; use snapshots of the
+                        volume'
                       fieldPath: .objectLock
                     - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
                         ''File''])'
-                      message: 'expected none with provider file: nothing is sent'
+                      message: 'expected no value with provider file: folders are not accessed over the network'
                       fieldPath: .proxy
                     - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
                         && self.s3.storageClass != '''')'
-                      message: 'expected either storageClass or s3.storageClass: they are the same'
+                      message: expected either storageClass or its alias s3.storageClass, not both
                       fieldPath: .storageClass
                     - rule: '!(has(self.tags) && self.tags.size() > 0) || !(has(self.s3) && has(self.s3.tags) &&
                         self.s3.tags.size() > 0)'
-                      message: 'expected either tags or s3.tags: they are the same'
+                      message: expected either tags or its alias s3.tags, not both
                       fieldPath: .tags
                     - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                         && !key.matches(r''(?i)^aws:''))'
-                      message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws: before
-                        them'
+                      message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without the
+                        prefix aws:'
                       fieldPath: .tags
                     - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9 +\-.:=_/]*)$''))'
                       message: 'expected values of letters, digits, spaces and + - . : = _ /'
                       fieldPath: .tags
                     - rule: '!has(self.metadata) || self.metadata.all(key, key.matches(r''^(?:[a-z][a-z0-9_]{0,127})$''))'
-                      message: expected names of lower-case letters, digits and _, that begin with a letter
+                      message: expected names that begin with a letter and contain only lower-case letters, digits
+                        and _
                       fieldPath: .metadata
                     - rule: '!has(self.metadata) || self.metadata.all(key, self.metadata[key].matches(r''^(?:[!-~](?:[
                         -~]*[!-~])?)$''))'
-                      message: expected values in ASCII, not empty and without spaces around them
+                      message: expected non-empty ASCII values without leading or trailing spaces
                       fieldPath: .metadata
                     - rule: '!has(self.metadata) || self.metadata.map(key, key.size() + self.metadata[key].size()).sum()
                         <= 2048'
-                      message: expected at most 2048 bytes in all, names and values
+                      message: expected names and values to total at most 2048 bytes
                       fieldPath: .metadata
                     properties:
                       provider:
@@ -237,12 +244,12 @@ spec:
                         - Azure
                         - FILE
                         - File
-                        description: Kind of storage.
+                        description: Storage provider.
                         default: s3
                       endpoint:
                         type: string
                         maxLength: 2048
-                        description: 'URL of the service; empty: the provider''s own.'
+                        description: 'URL of the storage service. Default: the provider''s endpoint.'
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                             ]*)?\??#?)$')
@@ -250,10 +257,11 @@ spec:
                       bucket:
                         type: string
                         maxLength: 255
-                        description: Bucket; with azure the container. Required unless the provider is file.
+                        description: Name of the bucket, or of the container with azure. Required unless the provider
+                          is file.
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                          message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                          message: 'expected a bucket name: letters, digits, ., _ and -'
                       path:
                         type: string
                         maxLength: 4096
@@ -267,10 +275,10 @@ spec:
                       pathPrefix:
                         type: string
                         maxLength: 1024
-                        description: Before the namespace in each key.
+                        description: Prefix of each key, before the namespace.
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
-                          message: expected a path of folders, none of them empty, "." or ".."
+                          message: expected a path with no empty, "." or ".." segment
                       credentialsSecretRef:
                         description: Secret with the storage credentials.
                         type: object
@@ -278,7 +286,7 @@ spec:
                         properties:
                           name:
                             type: string
-                            description: 'Name of the Secret; empty: none.'
+                            description: Name of the Secret. Empty means no Secret.
                             maxLength: 253
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -292,14 +300,14 @@ spec:
                         pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 5242880
                         maximum: 5368709120
-                        description: Bytes of each part of an upload.
+                        description: Size of each part of an upload, in bytes.
                         default: 10485760
                       concurrency:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 10
-                        description: Number of parts that are uploaded at once.
+                        description: Number of parts to upload in parallel.
                         default: 3
                       region:
                         type: string
@@ -309,15 +317,15 @@ spec:
                       roleArn:
                         type: string
                         maxLength: 2048
-                        description: 'S3 only: role to assume by web identity.'
+                        description: 'S3 only: role to assume with a web identity token.'
                       usePathStyle:
                         type: boolean
-                        description: 'S3 only: put the bucket into the path of URLs.'
+                        description: 'S3 only: use path-style URLs, with the bucket in the path.'
                         default: false
                       storageClass:
                         type: string
                         maxLength: 64
-                        description: 'Storage class or access tier of the objects; empty: the bucket''s.'
+                        description: 'Storage class or access tier of the objects. Default: the bucket''s.'
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                           message: expected a name such as "STANDARD_IA" or "Cool"
@@ -327,7 +335,7 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 256
-                        description: Tags of the objects, s3 and azure.
+                        description: Tags of the objects, for s3 and azure.
                       metadata:
                         type: object
                         maxProperties: 32
@@ -336,7 +344,7 @@ spec:
                           maxLength: 2048
                         description: Metadata of the objects, at most 2 KiB.
                       objectLock:
-                        description: Lock each object; the bucket has to allow locks.
+                        description: Lock each object. The bucket must allow object locks.
                         type: object
                         required:
                         - mode
@@ -351,13 +359,13 @@ spec:
                             - Governance
                             - compliance
                             - Compliance
-                            description: 'COMPLIANCE: nobody can end the lock early.'
+                            description: Lock mode. With COMPLIANCE, nobody can remove the lock early.
                           days:
                             type: integer
                             format: int32
                             minimum: 1
                             maximum: 36500
-                            description: Days, counted from the start of the upload.
+                            description: Days to lock each object, from the start of its upload.
                       encryption:
                         description: Encrypt backups before the upload, in the age format.
                         type: object
@@ -379,13 +387,14 @@ spec:
                               x-kubernetes-validations:
                               - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
                                   [A-Za-z0-9+/=]+(?: .*)?)$'')'
-                                message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa ...;
-                                  never the private one'
-                            description: Public keys. The private key of each one decrypts the backups. Name two.
+                                message: expected a complete public key (age1..., ssh-ed25519 ... or ssh-rsa ...),
+                                  never the private key
+                            description: Public keys to encrypt to. Any one of their private keys decrypts the backups.
+                              List at least two.
                       proxy:
                         type: string
                         maxLength: 2048
-                        description: 'URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run.'
+                        description: 'URL of the HTTP proxy. Default: the run''s HTTPS_PROXY and NO_PROXY.'
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
                           message: expected a URL like "http://proxy.example.com:3128", without user name or path
@@ -403,72 +412,73 @@ spec:
                         format: int32
                         minimum: 1
                         maximum: 300
-                        description: 'How long a connection to the store may take. Default: 5.'
+                        description: 'Timeout for connecting to the store. Default: 5.'
                       requestTimeoutSeconds:
                         type: integer
                         format: int32
                         minimum: 5
                         maximum: 3600
-                        description: 'How long one request may take, with a part as its body. Default: 60.'
+                        description: 'Timeout for one request, including the upload of a part. Default: 60.'
                       maxRetries:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 20
-                        description: 'How often a failed request is repeated. Default: 5.'
+                        description: 'Maximum number of retries of a failed request. Default: 5.'
                       retryTimeoutSeconds:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 3600
-                        description: 'How long a failed request may be repeated. Default: 60.'
+                        description: 'Maximum time to keep retrying a failed request. Default: 60.'
                       insecureSkipVerify:
                         type: boolean
                         description: Do not verify the store's certificate.
                       allowInsecure:
                         type: boolean
-                        description: Accept an endpoint with http that is not on the machine itself.
+                        description: Allow an http endpoint that is not on this machine.
                       s3:
                         description: Provider s3 only.
                         type: object
                         x-kubernetes-validations:
                         - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
-                          message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have to be
-                            beside each request, in whatever lists, verifies or restores, and a backup is lost with
-                            it'
+                          message: 'expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because every
+                            command that lists, verifies or restores would need the key, and losing the key would
+                            lose the backups'
                           fieldPath: .sse
                         - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse in
                             [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'', ''Aws:kms:dsse'']'
-                          message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
+                          message: expected aws:kms or aws:kms:dsse, because kmsKeyId is set
                           fieldPath: .sse
                         - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                          message: 'expected a class that can be read at once: receipts, verify and restore read
-                            it'
+                          message: 'expected a class with immediate access: receipts, verify and restore need to
+                            read the objects'
                           fieldPath: .storageClass
                         - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                             && !key.matches(r''(?i)^aws:''))'
-                          message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws:
-                            before them'
+                          message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without
+                            the prefix aws:'
                           fieldPath: .tags
                         - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
                             +\-.:=_/]*)$''))'
                           message: 'expected values of letters, digits, spaces and + - . : = _ /'
                           fieldPath: .tags
                         - rule: '!(has(self.stsEndpoint) && self.stsEndpoint != '''') || self.stsEndpoint.matches(r''^https://'')'
-                          message: expected a URL with https
+                          message: expected an https URL
                           fieldPath: .stsEndpoint
                         properties:
                           region:
                             type: string
                             maxLength: 64
-                            description: 'Wins over the target''s region; empty: the default region.'
+                            description: Overrides the target's region. If both are empty, the default region is
+                              used.
                           usePathStyle:
                             type: boolean
-                            description: Wins over the target's usePathStyle.
+                            description: Overrides the target's usePathStyle.
                           roleArn:
                             type: string
                             maxLength: 2048
-                            description: 'Wins over the target''s roleArn; empty: no role.'
+                            description: Overrides the target's roleArn. If both are empty, no role is assumed.
                           sse:
                             type: string
                             enum:
@@ -492,7 +502,7 @@ spec:
                           storageClass:
                             type: string
                             maxLength: 64
-                            description: Another name of the target's storageClass.
+                            description: Alias of the target's storageClass.
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                               message: expected a name such as "STANDARD_IA" or "Cool"
@@ -502,7 +512,7 @@ spec:
                             additionalProperties:
                               type: string
                               maxLength: 256
-                            description: Another name of the target's tags.
+                            description: Alias of the target's tags.
                           checksum:
                             type: string
                             enum:
@@ -512,11 +522,12 @@ spec:
                             - Sha256
                             - crc64nvme
                             - Crc64nvme
-                            description: What the store compares and keeps for each part, beside the request's signature.
+                            description: Checksum that the store verifies and keeps for each part, in addition to
+                              the request signature.
                           stsEndpoint:
                             type: string
                             maxLength: 2048
-                            description: 'URL of the token service; empty: the store''s own, or Amazon''s.'
+                            description: 'URL of the STS endpoint. Default: the store''s own endpoint, or Amazon''s.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                 ]*)?\??#?)$')
@@ -524,7 +535,8 @@ spec:
                                 fragment
                           objectLock:
                             type: boolean
-                            description: 'The bucket''s default retention locks objects: a refused delete is expected.'
+                            description: Set if the bucket's default retention locks objects, so that refused deletes
+                              are expected.
                       gcs:
                         description: Provider gcs only.
                         type: object
@@ -544,8 +556,8 @@ spec:
                         - storageAccount
                         x-kubernetes-validations:
                         - rule: '!(has(self.encryptionScope) && self.encryptionScope != '''')'
-                          message: 'expected none: blocks are uploaded without naming a scope; set the container''s
-                            default encryption scope'
+                          message: 'expected no value: uploads cannot specify a scope; set the container''s default
+                            encryption scope instead'
                           fieldPath: .encryptionScope
                         properties:
                           storageAccount:
@@ -556,16 +568,16 @@ spec:
                           container:
                             type: string
                             maxLength: 255
-                            description: 'Container; empty: the bucket''s name.'
+                            description: 'Name of the container. Default: the value of bucket.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                              message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                              message: 'expected a bucket name: letters, digits, ., _ and -'
                           encryptionScope:
                             type: string
                             maxLength: 64
-                            description: 'Refused: set the container''s default encryption scope.'
+                            description: 'Not supported: set the container''s default encryption scope instead.'
                       workloadIdentity:
-                        description: The cloud's identity for the run's pod.
+                        description: Cloud identity for the run's pod.
                         type: object
                         properties:
                           serviceAccountAnnotations:
@@ -573,13 +585,13 @@ spec:
                             maxProperties: 64
                             additionalProperties:
                               type: string
-                            description: Set on the run's ServiceAccount.
+                            description: Annotations for the run's ServiceAccount.
                           podLabels:
                             type: object
                             maxProperties: 64
                             additionalProperties:
                               type: string
-                            description: Set on the run's pod.
+                            description: Labels for the run's pod.
                   suspend:
                     type: boolean
                     description: While this is true, no backups are scheduled.
@@ -590,7 +602,7 @@ spec:
                     maxLength: 100
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9_+-]+(?:/[A-Za-z0-9_+-]+)*)$')
-                      message: expected a name of the IANA time zone database, as "UTC" or "Europe/Berlin"
+                      message: expected an IANA time zone, such as "UTC" or "Europe/Berlin"
                     - rule: self.matches(r'^(?:posix|right)/') || self in ['Africa/Abidjan', 'Africa/Accra', 'Africa/Addis_Ababa',
                         'Africa/Algiers', 'Africa/Asmara', 'Africa/Asmera', 'Africa/Bamako', 'Africa/Bangui', 'Africa/Banjul',
                         'Africa/Bissau', 'Africa/Blantyre', 'Africa/Brazzaville', 'Africa/Bujumbura', 'Africa/Cairo',
@@ -704,7 +716,7 @@ spec:
                         'UCT', 'US/Alaska', 'US/Aleutian', 'US/Arizona', 'US/Central', 'US/East-Indiana', 'US/Eastern',
                         'US/Hawaii', 'US/Indiana-Starke', 'US/Michigan', 'US/Mountain', 'US/Pacific', 'US/Samoa',
                         'UTC', 'Universal', 'W-SU', 'WET', 'Zulu']
-                      message: expected a name of the IANA time zone database, as "UTC" or "Europe/Berlin"
+                      message: expected an IANA time zone, such as "UTC" or "Europe/Berlin"
                   jitterSeconds:
                     type: integer
                     format: int32
@@ -716,13 +728,13 @@ spec:
                     format: int32
                     minimum: 1
                     maximum: 31622400
-                    description: 'How long a delayed backup may still start. Default: until the next one is due.'
+                    description: 'How late a missed backup may still start. Default: until the next one is due.'
                   activeDeadlineSeconds:
                     type: integer
                     format: int32
                     minimum: 10
                     maximum: 604800
-                    description: 'How long one attempt may take. Default: 14400.'
+                    description: 'Timeout for one attempt. Default: 14400.'
                   verify:
                     type: string
                     enum:
@@ -742,11 +754,11 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for
-                          a day.'
+                        description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
+                          may remain for a day.
                       maxAge:
                         type: string
-                        description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                        description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -757,40 +769,40 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of hours.
+                        description: Also keep the newest backup of each period, for this many hours.
                       keepDaily:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of days.
+                        description: Also keep the newest backup of each period, for this many days.
                       keepWeekly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of ISO weeks.
+                        description: Also keep the newest backup of each period, for this many ISO weeks.
                       keepMonthly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of months.
+                        description: Also keep the newest backup of each period, for this many months.
                       keepYearly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of years.
+                        description: Also keep the newest backup of each period, for this many years.
                       minKeep:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: 'Number of good backups that are always kept. The newest is never dropped.
-                          Default: 1.'
+                        description: 'Minimum number of good backups to keep. The newest is never deleted. Default:
+                          1.'
                       preUpgrade:
-                        description: Rules for backups before upgrades. Without rules, they are kept for ever.
+                        description: Rules for pre-upgrade backups. Without rules, they are kept forever.
                         type: object
                         properties:
                           maxCount:
@@ -798,11 +810,11 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay
-                              for a day.'
+                            description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
+                              may remain for a day.
                           maxAge:
                             type: string
-                            description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                            description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -813,49 +825,51 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of hours.
+                            description: Also keep the newest backup of each period, for this many hours.
                           keepDaily:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of days.
+                            description: Also keep the newest backup of each period, for this many days.
                           keepWeekly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of ISO weeks.
+                            description: Also keep the newest backup of each period, for this many ISO weeks.
                           keepMonthly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of months.
+                            description: Also keep the newest backup of each period, for this many months.
                           keepYearly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of years.
+                            description: Also keep the newest backup of each period, for this many years.
                           minKeep:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: 'Number of good backups that are always kept. The newest is never dropped.
-                              Default: 1.'
+                            description: 'Minimum number of good backups to keep. The newest is never deleted. Default:
+                              1.'
                       countAdopted:
                         type: boolean
-                        description: Also count backups that verify adopted; otherwise only age drops them.
+                        description: Also count backups that verify adopted. Otherwise, they are only deleted by
+                          age.
                       evidenceDays:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 36600
-                        description: 'Days to keep the evidence of a deleted backup, for report. Default: 400.'
+                        description: 'Days to keep the evidence of a deleted backup, for the report command. Default:
+                          400.'
                   retentionPolicy:
-                    description: The same as retention.
+                    description: Alias of retention.
                     type: object
                     properties:
                       maxCount:
@@ -863,11 +877,11 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay for
-                          a day.'
+                        description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
+                          may remain for a day.
                       maxAge:
                         type: string
-                        description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                        description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -878,40 +892,40 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of hours.
+                        description: Also keep the newest backup of each period, for this many hours.
                       keepDaily:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of days.
+                        description: Also keep the newest backup of each period, for this many days.
                       keepWeekly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of ISO weeks.
+                        description: Also keep the newest backup of each period, for this many ISO weeks.
                       keepMonthly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of months.
+                        description: Also keep the newest backup of each period, for this many months.
                       keepYearly:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: Also keep the newest backup of each of this number of years.
+                        description: Also keep the newest backup of each period, for this many years.
                       minKeep:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 2147483647
-                        description: 'Number of good backups that are always kept. The newest is never dropped.
-                          Default: 1.'
+                        description: 'Minimum number of good backups to keep. The newest is never deleted. Default:
+                          1.'
                       preUpgrade:
-                        description: Rules for backups before upgrades. Without rules, they are kept for ever.
+                        description: Rules for pre-upgrade backups. Without rules, they are kept forever.
                         type: object
                         properties:
                           maxCount:
@@ -919,11 +933,11 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay
-                              for a day.'
+                            description: Keep this many of the newest backups; 0 means no limit. Above 200, 2% more
+                              may remain for a day.
                           maxAge:
                             type: string
-                            description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                            description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
                             maxLength: 100
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -934,49 +948,51 @@ spec:
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of hours.
+                            description: Also keep the newest backup of each period, for this many hours.
                           keepDaily:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of days.
+                            description: Also keep the newest backup of each period, for this many days.
                           keepWeekly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of ISO weeks.
+                            description: Also keep the newest backup of each period, for this many ISO weeks.
                           keepMonthly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of months.
+                            description: Also keep the newest backup of each period, for this many months.
                           keepYearly:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: Also keep the newest backup of each of this number of years.
+                            description: Also keep the newest backup of each period, for this many years.
                           minKeep:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 2147483647
-                            description: 'Number of good backups that are always kept. The newest is never dropped.
-                              Default: 1.'
+                            description: 'Minimum number of good backups to keep. The newest is never deleted. Default:
+                              1.'
                       countAdopted:
                         type: boolean
-                        description: Also count backups that verify adopted; otherwise only age drops them.
+                        description: Also count backups that verify adopted. Otherwise, they are only deleted by
+                          age.
                       evidenceDays:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 36600
-                        description: 'Days to keep the evidence of a deleted backup, for report. Default: 400.'
+                        description: 'Days to keep the evidence of a deleted backup, for the report command. Default:
+                          400.'
                   prune:
-                    description: Apply the retention by runs of their own, with other credentials of the store.
+                    description: Apply retention in separate runs, with separate storage credentials.
                     type: object
                     required:
                     - schedule
@@ -985,7 +1001,7 @@ spec:
                       schedule:
                         type: string
                         minLength: 1
-                        description: When to apply the retention, in the form of the backups' schedule.
+                        description: When to apply retention, in the same format as the backup schedule.
                         maxLength: 256
                         x-kubernetes-validations:
                         - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
@@ -1003,20 +1019,20 @@ spec:
                             JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every
                             5m"
                       credentialsSecretRef:
-                        description: Secret with credentials of the store that may delete.
+                        description: Secret with storage credentials that are allowed to delete.
                         type: object
                         x-kubernetes-map-type: atomic
                         properties:
                           name:
                             type: string
-                            description: 'Name of the Secret; empty: none.'
+                            description: Name of the Secret. Empty means no Secret.
                             maxLength: 253
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                               message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                             default: ''
                   copy:
-                    description: Copy good backups into a secondary target.
+                    description: Copy good backups to a secondary target.
                     type: object
                     required:
                     - schedule
@@ -1025,7 +1041,7 @@ spec:
                       schedule:
                         type: string
                         minLength: 1
-                        description: When to copy what is missing there, in the form of the backups' schedule.
+                        description: When to copy missing backups, in the same format as the backup schedule.
                         maxLength: 256
                         x-kubernetes-validations:
                         - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
@@ -1043,16 +1059,16 @@ spec:
                             JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly, @yearly, "@every
                             5m"
                       target:
-                        description: The secondary target. Copies keep their keys, and so the path prefix.
+                        description: The secondary target. Copies keep their keys, including the path prefix.
                         type: object
                         x-kubernetes-validations:
                         - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS',
                             'Gcs', 'azure', 'AZURE', 'Azure']
-                          message: expected the folder, for provider file
+                          message: expected a folder, which provider file requires
                           fieldPath: .path
                         - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs',
                             'GCS', 'Gcs', 'azure', 'AZURE', 'Azure'])
-                          message: expected a text that is not empty, and it is missing
+                          message: expected a bucket name, but the field is missing
                           fieldPath: .bucket
                         - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                           message: expected only with provider s3
@@ -1062,23 +1078,24 @@ spec:
                           fieldPath: .s3
                         - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
                             in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                          message: 'expected a class that can be read at once: receipts, verify and restore read
-                            it'
+                          message: 'expected a class with immediate access: receipts, verify and restore need to
+                            read the objects'
                           fieldPath: .storageClass
                         - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                           message: expected only with provider gcs
                           fieldPath: .gcs
                         - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
                             ''Gcs''])'
-                          message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
+                          message: 'expected no value with provider gcs: Google Cloud Storage has no object tags;
+                            use metadata'
                           fieldPath: .tags
                         - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                           message: expected only with provider azure
                           fieldPath: .azure
                         - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass)
                             && self.storageClass in [''Archive'', ''archive''])'
-                          message: 'expected a class that can be read at once: receipts, verify and restore read
-                            it'
+                          message: 'expected a class with immediate access: receipts, verify and restore need to
+                            read the objects'
                           fieldPath: .storageClass
                         - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'',
                             ''File'']'
@@ -1090,51 +1107,52 @@ spec:
                           fieldPath: .requireMount
                         - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in [''file'',
                             ''FILE'', ''File''])'
-                          message: 'expected none with provider file: a folder has no such option'
+                          message: 'expected no value with provider file: folders do not support this option'
                           fieldPath: .storageClass
                         - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
                             ''File''])'
-                          message: 'expected none with provider file: a folder has no such option'
+                          message: 'expected no value with provider file: folders do not support this option'
                           fieldPath: .tags
                         - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
                             ''FILE'', ''File''])'
-                          message: 'expected none with provider file: a folder has no such option'
+                          message: 'expected no value with provider file: folders do not support this option'
                           fieldPath: .metadata
                         - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
-                          message: 'expected none with provider file: files cannot be locked; use snapshots of the
-                            volume'
+                          message: 'expected no value with provider file: files cannot be locked; use snapshots
+                            of the volume'
                           fieldPath: .objectLock
                         - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
                             ''File''])'
-                          message: 'expected none with provider file: nothing is sent'
+                          message: 'expected no value with provider file: folders are not accessed over the network'
                           fieldPath: .proxy
                         - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
                             && self.s3.storageClass != '''')'
-                          message: 'expected either storageClass or s3.storageClass: they are the same'
+                          message: expected either storageClass or its alias s3.storageClass, not both
                           fieldPath: .storageClass
                         - rule: '!(has(self.tags) && self.tags.size() > 0) || !(has(self.s3) && has(self.s3.tags)
                             && self.s3.tags.size() > 0)'
-                          message: 'expected either tags or s3.tags: they are the same'
+                          message: expected either tags or its alias s3.tags, not both
                           fieldPath: .tags
                         - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                             && !key.matches(r''(?i)^aws:''))'
-                          message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws:
-                            before them'
+                          message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without
+                            the prefix aws:'
                           fieldPath: .tags
                         - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
                             +\-.:=_/]*)$''))'
                           message: 'expected values of letters, digits, spaces and + - . : = _ /'
                           fieldPath: .tags
                         - rule: '!has(self.metadata) || self.metadata.all(key, key.matches(r''^(?:[a-z][a-z0-9_]{0,127})$''))'
-                          message: expected names of lower-case letters, digits and _, that begin with a letter
+                          message: expected names that begin with a letter and contain only lower-case letters,
+                            digits and _
                           fieldPath: .metadata
                         - rule: '!has(self.metadata) || self.metadata.all(key, self.metadata[key].matches(r''^(?:[!-~](?:[
                             -~]*[!-~])?)$''))'
-                          message: expected values in ASCII, not empty and without spaces around them
+                          message: expected non-empty ASCII values without leading or trailing spaces
                           fieldPath: .metadata
                         - rule: '!has(self.metadata) || self.metadata.map(key, key.size() + self.metadata[key].size()).sum()
                             <= 2048'
-                          message: expected at most 2048 bytes in all, names and values
+                          message: expected names and values to total at most 2048 bytes
                           fieldPath: .metadata
                         properties:
                           provider:
@@ -1151,12 +1169,12 @@ spec:
                             - Azure
                             - FILE
                             - File
-                            description: Kind of storage.
+                            description: Storage provider.
                             default: s3
                           endpoint:
                             type: string
                             maxLength: 2048
-                            description: 'URL of the service; empty: the provider''s own.'
+                            description: 'URL of the storage service. Default: the provider''s endpoint.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                 ]*)?\??#?)$')
@@ -1165,10 +1183,11 @@ spec:
                           bucket:
                             type: string
                             maxLength: 255
-                            description: Bucket; with azure the container. Required unless the provider is file.
+                            description: Name of the bucket, or of the container with azure. Required unless the
+                              provider is file.
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                              message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                              message: 'expected a bucket name: letters, digits, ., _ and -'
                           path:
                             type: string
                             maxLength: 4096
@@ -1182,10 +1201,10 @@ spec:
                           pathPrefix:
                             type: string
                             maxLength: 1024
-                            description: Before the namespace in each key.
+                            description: Prefix of each key, before the namespace.
                             x-kubernetes-validations:
                             - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
-                              message: expected a path of folders, none of them empty, "." or ".."
+                              message: expected a path with no empty, "." or ".." segment
                           credentialsSecretRef:
                             description: Secret with the storage credentials.
                             type: object
@@ -1193,7 +1212,7 @@ spec:
                             properties:
                               name:
                                 type: string
-                                description: 'Name of the Secret; empty: none.'
+                                description: Name of the Secret. Empty means no Secret.
                                 maxLength: 253
                                 x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -1207,14 +1226,14 @@ spec:
                             pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                             minimum: 5242880
                             maximum: 5368709120
-                            description: Bytes of each part of an upload.
+                            description: Size of each part of an upload, in bytes.
                             default: 10485760
                           concurrency:
                             type: integer
                             format: int32
                             minimum: 1
                             maximum: 10
-                            description: Number of parts that are uploaded at once.
+                            description: Number of parts to upload in parallel.
                             default: 3
                           region:
                             type: string
@@ -1224,15 +1243,15 @@ spec:
                           roleArn:
                             type: string
                             maxLength: 2048
-                            description: 'S3 only: role to assume by web identity.'
+                            description: 'S3 only: role to assume with a web identity token.'
                           usePathStyle:
                             type: boolean
-                            description: 'S3 only: put the bucket into the path of URLs.'
+                            description: 'S3 only: use path-style URLs, with the bucket in the path.'
                             default: false
                           storageClass:
                             type: string
                             maxLength: 64
-                            description: 'Storage class or access tier of the objects; empty: the bucket''s.'
+                            description: 'Storage class or access tier of the objects. Default: the bucket''s.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                               message: expected a name such as "STANDARD_IA" or "Cool"
@@ -1242,7 +1261,7 @@ spec:
                             additionalProperties:
                               type: string
                               maxLength: 256
-                            description: Tags of the objects, s3 and azure.
+                            description: Tags of the objects, for s3 and azure.
                           metadata:
                             type: object
                             maxProperties: 32
@@ -1251,7 +1270,7 @@ spec:
                               maxLength: 2048
                             description: Metadata of the objects, at most 2 KiB.
                           objectLock:
-                            description: Lock each object; the bucket has to allow locks.
+                            description: Lock each object. The bucket must allow object locks.
                             type: object
                             required:
                             - mode
@@ -1266,13 +1285,13 @@ spec:
                                 - Governance
                                 - compliance
                                 - Compliance
-                                description: 'COMPLIANCE: nobody can end the lock early.'
+                                description: Lock mode. With COMPLIANCE, nobody can remove the lock early.
                               days:
                                 type: integer
                                 format: int32
                                 minimum: 1
                                 maximum: 36500
-                                description: Days, counted from the start of the upload.
+                                description: Days to lock each object, from the start of its upload.
                           encryption:
                             description: Encrypt backups before the upload, in the age format.
                             type: object
@@ -1294,14 +1313,14 @@ spec:
                                   x-kubernetes-validations:
                                   - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
                                       [A-Za-z0-9+/=]+(?: .*)?)$'')'
-                                    message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa ...;
-                                      never the private one'
-                                description: Public keys. The private key of each one decrypts the backups. Name
-                                  two.
+                                    message: expected a complete public key (age1..., ssh-ed25519 ... or ssh-rsa
+                                      ...), never the private key
+                                description: Public keys to encrypt to. Any one of their private keys decrypts the
+                                  backups. List at least two.
                           proxy:
                             type: string
                             maxLength: 2048
-                            description: 'URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run.'
+                            description: 'URL of the HTTP proxy. Default: the run''s HTTPS_PROXY and NO_PROXY.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
                               message: expected a URL like "http://proxy.example.com:3128", without user name or
@@ -1320,72 +1339,73 @@ spec:
                             format: int32
                             minimum: 1
                             maximum: 300
-                            description: 'How long a connection to the store may take. Default: 5.'
+                            description: 'Timeout for connecting to the store. Default: 5.'
                           requestTimeoutSeconds:
                             type: integer
                             format: int32
                             minimum: 5
                             maximum: 3600
-                            description: 'How long one request may take, with a part as its body. Default: 60.'
+                            description: 'Timeout for one request, including the upload of a part. Default: 60.'
                           maxRetries:
                             type: integer
                             format: int32
                             minimum: 0
                             maximum: 20
-                            description: 'How often a failed request is repeated. Default: 5.'
+                            description: 'Maximum number of retries of a failed request. Default: 5.'
                           retryTimeoutSeconds:
                             type: integer
                             format: int32
                             minimum: 1
                             maximum: 3600
-                            description: 'How long a failed request may be repeated. Default: 60.'
+                            description: 'Maximum time to keep retrying a failed request. Default: 60.'
                           insecureSkipVerify:
                             type: boolean
                             description: Do not verify the store's certificate.
                           allowInsecure:
                             type: boolean
-                            description: Accept an endpoint with http that is not on the machine itself.
+                            description: Allow an http endpoint that is not on this machine.
                           s3:
                             description: Provider s3 only.
                             type: object
                             x-kubernetes-validations:
                             - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
-                              message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have
-                                to be beside each request, in whatever lists, verifies or restores, and a backup
-                                is lost with it'
+                              message: 'expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because
+                                every command that lists, verifies or restores would need the key, and losing the
+                                key would lose the backups'
                               fieldPath: .sse
                             - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse
                                 in [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'', ''Aws:kms:dsse'']'
-                              message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
+                              message: expected aws:kms or aws:kms:dsse, because kmsKeyId is set
                               fieldPath: .sse
                             - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                              message: 'expected a class that can be read at once: receipts, verify and restore
-                                read it'
+                              message: 'expected a class with immediate access: receipts, verify and restore need
+                                to read the objects'
                               fieldPath: .storageClass
                             - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                                 && !key.matches(r''(?i)^aws:''))'
-                              message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not
-                                aws: before them'
+                              message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without
+                                the prefix aws:'
                               fieldPath: .tags
                             - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
                                 +\-.:=_/]*)$''))'
                               message: 'expected values of letters, digits, spaces and + - . : = _ /'
                               fieldPath: .tags
                             - rule: '!(has(self.stsEndpoint) && self.stsEndpoint != '''') || self.stsEndpoint.matches(r''^https://'')'
-                              message: expected a URL with https
+                              message: expected an https URL
                               fieldPath: .stsEndpoint
                             properties:
                               region:
                                 type: string
                                 maxLength: 64
-                                description: 'Wins over the target''s region; empty: the default region.'
+                                description: Overrides the target's region. If both are empty, the default region
+                                  is used.
                               usePathStyle:
                                 type: boolean
-                                description: Wins over the target's usePathStyle.
+                                description: Overrides the target's usePathStyle.
                               roleArn:
                                 type: string
                                 maxLength: 2048
-                                description: 'Wins over the target''s roleArn; empty: no role.'
+                                description: Overrides the target's roleArn. If both are empty, no role is assumed.
                               sse:
                                 type: string
                                 enum:
@@ -1409,7 +1429,7 @@ spec:
                               storageClass:
                                 type: string
                                 maxLength: 64
-                                description: Another name of the target's storageClass.
+                                description: Alias of the target's storageClass.
                                 x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                                   message: expected a name such as "STANDARD_IA" or "Cool"
@@ -1419,7 +1439,7 @@ spec:
                                 additionalProperties:
                                   type: string
                                   maxLength: 256
-                                description: Another name of the target's tags.
+                                description: Alias of the target's tags.
                               checksum:
                                 type: string
                                 enum:
@@ -1429,12 +1449,12 @@ spec:
                                 - Sha256
                                 - crc64nvme
                                 - Crc64nvme
-                                description: What the store compares and keeps for each part, beside the request's
-                                  signature.
+                                description: Checksum that the store verifies and keeps for each part, in addition
+                                  to the request signature.
                               stsEndpoint:
                                 type: string
                                 maxLength: 2048
-                                description: 'URL of the token service; empty: the store''s own, or Amazon''s.'
+                                description: 'URL of the STS endpoint. Default: the store''s own endpoint, or Amazon''s.'
                                 x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                     ]*)?\??#?)$')
@@ -1442,8 +1462,8 @@ spec:
                                     or fragment
                               objectLock:
                                 type: boolean
-                                description: 'The bucket''s default retention locks objects: a refused delete is
-                                  expected.'
+                                description: Set if the bucket's default retention locks objects, so that refused
+                                  deletes are expected.
                           gcs:
                             description: Provider gcs only.
                             type: object
@@ -1463,8 +1483,8 @@ spec:
                             - storageAccount
                             x-kubernetes-validations:
                             - rule: '!(has(self.encryptionScope) && self.encryptionScope != '''')'
-                              message: 'expected none: blocks are uploaded without naming a scope; set the container''s
-                                default encryption scope'
+                              message: 'expected no value: uploads cannot specify a scope; set the container''s
+                                default encryption scope instead'
                               fieldPath: .encryptionScope
                             properties:
                               storageAccount:
@@ -1475,16 +1495,16 @@ spec:
                               container:
                                 type: string
                                 maxLength: 255
-                                description: 'Container; empty: the bucket''s name.'
+                                description: 'Name of the container. Default: the value of bucket.'
                                 x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                                  message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                                  message: 'expected a bucket name: letters, digits, ., _ and -'
                               encryptionScope:
                                 type: string
                                 maxLength: 64
-                                description: 'Refused: set the container''s default encryption scope.'
+                                description: 'Not supported: set the container''s default encryption scope instead.'
                           workloadIdentity:
-                            description: The cloud's identity for the run's pod.
+                            description: Cloud identity for the run's pod.
                             type: object
                             properties:
                               serviceAccountAnnotations:
@@ -1492,18 +1512,17 @@ spec:
                                 maxProperties: 64
                                 additionalProperties:
                                   type: string
-                                description: Set on the run's ServiceAccount.
+                                description: Annotations for the run's ServiceAccount.
                               podLabels:
                                 type: object
                                 maxProperties: 64
                                 additionalProperties:
                                   type: string
-                                description: Set on the run's pod.
+                                description: Labels for the run's pod.
                       maxAge:
                         type: string
-                        description: 'Copy only backups that are not older than this duration, e.g. 2d; empty: all.
-                          Set it if the secondary target deletes backups by its own policy: otherwise they are copied
-                          again.'
+                        description: 'Do not copy backups older than this, e.g. 2d. Default: copy all. Set it if
+                          the secondary target deletes backups by its own policy, or they are copied again.'
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -1520,28 +1539,28 @@ spec:
                       - target
                       x-kubernetes-validations:
                       - rule: '!has(self.prune) || has(self.retention)'
-                        message: 'expected retention beside it: without rules nothing is deleted'
+                        message: 'expected retention to be set too: without rules, nothing is deleted'
                         fieldPath: .prune
                       properties:
                         name:
                           type: string
                           minLength: 1
-                          description: Its name, as for --target-name.
+                          description: Name of the target, as used with --target-name.
                           maxLength: 20
                           x-kubernetes-validations:
                           - rule: self == '' || self.matches(r'^(?:[a-z](?:[-a-z0-9]*[a-z0-9])?)$')
-                            message: expected a short name of lower-case letters, digits and -, as "offsite"
+                            message: expected a short name of lower-case letters, digits and -, such as "offsite"
                         target:
-                          description: Where copies go. They keep their keys, and so the path prefix.
+                          description: Where copies are stored. They keep their keys, including the path prefix.
                           type: object
                           x-kubernetes-validations:
                           - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS',
                               'Gcs', 'azure', 'AZURE', 'Azure']
-                            message: expected the folder, for provider file
+                            message: expected a folder, which provider file requires
                             fieldPath: .path
                           - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs',
                               'GCS', 'Gcs', 'azure', 'AZURE', 'Azure'])
-                            message: expected a text that is not empty, and it is missing
+                            message: expected a bucket name, but the field is missing
                             fieldPath: .bucket
                           - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                             message: expected only with provider s3
@@ -1551,23 +1570,24 @@ spec:
                             fieldPath: .s3
                           - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
                               in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                            message: 'expected a class that can be read at once: receipts, verify and restore read
-                              it'
+                            message: 'expected a class with immediate access: receipts, verify and restore need
+                              to read the objects'
                             fieldPath: .storageClass
                           - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                             message: expected only with provider gcs
                             fieldPath: .gcs
                           - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
                               ''Gcs''])'
-                            message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
+                            message: 'expected no value with provider gcs: Google Cloud Storage has no object tags;
+                              use metadata'
                             fieldPath: .tags
                           - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                             message: expected only with provider azure
                             fieldPath: .azure
                           - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass)
                               && self.storageClass in [''Archive'', ''archive''])'
-                            message: 'expected a class that can be read at once: receipts, verify and restore read
-                              it'
+                            message: 'expected a class with immediate access: receipts, verify and restore need
+                              to read the objects'
                             fieldPath: .storageClass
                           - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'',
                               ''File'']'
@@ -1579,51 +1599,52 @@ spec:
                             fieldPath: .requireMount
                           - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in
                               [''file'', ''FILE'', ''File''])'
-                            message: 'expected none with provider file: a folder has no such option'
+                            message: 'expected no value with provider file: folders do not support this option'
                             fieldPath: .storageClass
                           - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
                               ''File''])'
-                            message: 'expected none with provider file: a folder has no such option'
+                            message: 'expected no value with provider file: folders do not support this option'
                             fieldPath: .tags
                           - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
                               ''FILE'', ''File''])'
-                            message: 'expected none with provider file: a folder has no such option'
+                            message: 'expected no value with provider file: folders do not support this option'
                             fieldPath: .metadata
                           - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
-                            message: 'expected none with provider file: files cannot be locked; use snapshots of
-                              the volume'
+                            message: 'expected no value with provider file: files cannot be locked; use snapshots
+                              of the volume'
                             fieldPath: .objectLock
                           - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
                               ''File''])'
-                            message: 'expected none with provider file: nothing is sent'
+                            message: 'expected no value with provider file: folders are not accessed over the network'
                             fieldPath: .proxy
                           - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
                               && self.s3.storageClass != '''')'
-                            message: 'expected either storageClass or s3.storageClass: they are the same'
+                            message: expected either storageClass or its alias s3.storageClass, not both
                             fieldPath: .storageClass
                           - rule: '!(has(self.tags) && self.tags.size() > 0) || !(has(self.s3) && has(self.s3.tags)
                               && self.s3.tags.size() > 0)'
-                            message: 'expected either tags or s3.tags: they are the same'
+                            message: expected either tags or its alias s3.tags, not both
                             fieldPath: .tags
                           - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                               && !key.matches(r''(?i)^aws:''))'
-                            message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws:
-                              before them'
+                            message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without
+                              the prefix aws:'
                             fieldPath: .tags
                           - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
                               +\-.:=_/]*)$''))'
                             message: 'expected values of letters, digits, spaces and + - . : = _ /'
                             fieldPath: .tags
                           - rule: '!has(self.metadata) || self.metadata.all(key, key.matches(r''^(?:[a-z][a-z0-9_]{0,127})$''))'
-                            message: expected names of lower-case letters, digits and _, that begin with a letter
+                            message: expected names that begin with a letter and contain only lower-case letters,
+                              digits and _
                             fieldPath: .metadata
                           - rule: '!has(self.metadata) || self.metadata.all(key, self.metadata[key].matches(r''^(?:[!-~](?:[
                               -~]*[!-~])?)$''))'
-                            message: expected values in ASCII, not empty and without spaces around them
+                            message: expected non-empty ASCII values without leading or trailing spaces
                             fieldPath: .metadata
                           - rule: '!has(self.metadata) || self.metadata.map(key, key.size() + self.metadata[key].size()).sum()
                               <= 2048'
-                            message: expected at most 2048 bytes in all, names and values
+                            message: expected names and values to total at most 2048 bytes
                             fieldPath: .metadata
                           properties:
                             provider:
@@ -1640,12 +1661,12 @@ spec:
                               - Azure
                               - FILE
                               - File
-                              description: Kind of storage.
+                              description: Storage provider.
                               default: s3
                             endpoint:
                               type: string
                               maxLength: 2048
-                              description: 'URL of the service; empty: the provider''s own.'
+                              description: 'URL of the storage service. Default: the provider''s endpoint.'
                               x-kubernetes-validations:
                               - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                   ]*)?\??#?)$')
@@ -1654,10 +1675,11 @@ spec:
                             bucket:
                               type: string
                               maxLength: 255
-                              description: Bucket; with azure the container. Required unless the provider is file.
+                              description: Name of the bucket, or of the container with azure. Required unless the
+                                provider is file.
                               x-kubernetes-validations:
                               - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                                message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                                message: 'expected a bucket name: letters, digits, ., _ and -'
                             path:
                               type: string
                               maxLength: 4096
@@ -1671,10 +1693,10 @@ spec:
                             pathPrefix:
                               type: string
                               maxLength: 1024
-                              description: Before the namespace in each key.
+                              description: Prefix of each key, before the namespace.
                               x-kubernetes-validations:
                               - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
-                                message: expected a path of folders, none of them empty, "." or ".."
+                                message: expected a path with no empty, "." or ".." segment
                             credentialsSecretRef:
                               description: Secret with the storage credentials.
                               type: object
@@ -1682,7 +1704,7 @@ spec:
                               properties:
                                 name:
                                   type: string
-                                  description: 'Name of the Secret; empty: none.'
+                                  description: Name of the Secret. Empty means no Secret.
                                   maxLength: 253
                                   x-kubernetes-validations:
                                   - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -1696,14 +1718,14 @@ spec:
                               pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                               minimum: 5242880
                               maximum: 5368709120
-                              description: Bytes of each part of an upload.
+                              description: Size of each part of an upload, in bytes.
                               default: 10485760
                             concurrency:
                               type: integer
                               format: int32
                               minimum: 1
                               maximum: 10
-                              description: Number of parts that are uploaded at once.
+                              description: Number of parts to upload in parallel.
                               default: 3
                             region:
                               type: string
@@ -1713,15 +1735,15 @@ spec:
                             roleArn:
                               type: string
                               maxLength: 2048
-                              description: 'S3 only: role to assume by web identity.'
+                              description: 'S3 only: role to assume with a web identity token.'
                             usePathStyle:
                               type: boolean
-                              description: 'S3 only: put the bucket into the path of URLs.'
+                              description: 'S3 only: use path-style URLs, with the bucket in the path.'
                               default: false
                             storageClass:
                               type: string
                               maxLength: 64
-                              description: 'Storage class or access tier of the objects; empty: the bucket''s.'
+                              description: 'Storage class or access tier of the objects. Default: the bucket''s.'
                               x-kubernetes-validations:
                               - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                                 message: expected a name such as "STANDARD_IA" or "Cool"
@@ -1731,7 +1753,7 @@ spec:
                               additionalProperties:
                                 type: string
                                 maxLength: 256
-                              description: Tags of the objects, s3 and azure.
+                              description: Tags of the objects, for s3 and azure.
                             metadata:
                               type: object
                               maxProperties: 32
@@ -1740,7 +1762,7 @@ spec:
                                 maxLength: 2048
                               description: Metadata of the objects, at most 2 KiB.
                             objectLock:
-                              description: Lock each object; the bucket has to allow locks.
+                              description: Lock each object. The bucket must allow object locks.
                               type: object
                               required:
                               - mode
@@ -1755,13 +1777,13 @@ spec:
                                   - Governance
                                   - compliance
                                   - Compliance
-                                  description: 'COMPLIANCE: nobody can end the lock early.'
+                                  description: Lock mode. With COMPLIANCE, nobody can remove the lock early.
                                 days:
                                   type: integer
                                   format: int32
                                   minimum: 1
                                   maximum: 36500
-                                  description: Days, counted from the start of the upload.
+                                  description: Days to lock each object, from the start of its upload.
                             encryption:
                               description: Encrypt backups before the upload, in the age format.
                               type: object
@@ -1783,14 +1805,14 @@ spec:
                                     x-kubernetes-validations:
                                     - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
                                         [A-Za-z0-9+/=]+(?: .*)?)$'')'
-                                      message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa
-                                        ...; never the private one'
-                                  description: Public keys. The private key of each one decrypts the backups. Name
-                                    two.
+                                      message: expected a complete public key (age1..., ssh-ed25519 ... or ssh-rsa
+                                        ...), never the private key
+                                  description: Public keys to encrypt to. Any one of their private keys decrypts
+                                    the backups. List at least two.
                             proxy:
                               type: string
                               maxLength: 2048
-                              description: 'URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run.'
+                              description: 'URL of the HTTP proxy. Default: the run''s HTTPS_PROXY and NO_PROXY.'
                               x-kubernetes-validations:
                               - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
                                 message: expected a URL like "http://proxy.example.com:3128", without user name
@@ -1809,73 +1831,74 @@ spec:
                               format: int32
                               minimum: 1
                               maximum: 300
-                              description: 'How long a connection to the store may take. Default: 5.'
+                              description: 'Timeout for connecting to the store. Default: 5.'
                             requestTimeoutSeconds:
                               type: integer
                               format: int32
                               minimum: 5
                               maximum: 3600
-                              description: 'How long one request may take, with a part as its body. Default: 60.'
+                              description: 'Timeout for one request, including the upload of a part. Default: 60.'
                             maxRetries:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 20
-                              description: 'How often a failed request is repeated. Default: 5.'
+                              description: 'Maximum number of retries of a failed request. Default: 5.'
                             retryTimeoutSeconds:
                               type: integer
                               format: int32
                               minimum: 1
                               maximum: 3600
-                              description: 'How long a failed request may be repeated. Default: 60.'
+                              description: 'Maximum time to keep retrying a failed request. Default: 60.'
                             insecureSkipVerify:
                               type: boolean
                               description: Do not verify the store's certificate.
                             allowInsecure:
                               type: boolean
-                              description: Accept an endpoint with http that is not on the machine itself.
+                              description: Allow an http endpoint that is not on this machine.
                             s3:
                               description: Provider s3 only.
                               type: object
                               x-kubernetes-validations:
                               - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
-                                message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have
-                                  to be beside each request, in whatever lists, verifies or restores, and a backup
-                                  is lost with it'
+                                message: 'expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because
+                                  every command that lists, verifies or restores would need the key, and losing
+                                  the key would lose the backups'
                                 fieldPath: .sse
                               - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse
                                   in [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'',
                                   ''Aws:kms:dsse'']'
-                                message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
+                                message: expected aws:kms or aws:kms:dsse, because kmsKeyId is set
                                 fieldPath: .sse
                               - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                                message: 'expected a class that can be read at once: receipts, verify and restore
-                                  read it'
+                                message: 'expected a class with immediate access: receipts, verify and restore need
+                                  to read the objects'
                                 fieldPath: .storageClass
                               - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                                   && !key.matches(r''(?i)^aws:''))'
-                                message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not
-                                  aws: before them'
+                                message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without
+                                  the prefix aws:'
                                 fieldPath: .tags
                               - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
                                   +\-.:=_/]*)$''))'
                                 message: 'expected values of letters, digits, spaces and + - . : = _ /'
                                 fieldPath: .tags
                               - rule: '!(has(self.stsEndpoint) && self.stsEndpoint != '''') || self.stsEndpoint.matches(r''^https://'')'
-                                message: expected a URL with https
+                                message: expected an https URL
                                 fieldPath: .stsEndpoint
                               properties:
                                 region:
                                   type: string
                                   maxLength: 64
-                                  description: 'Wins over the target''s region; empty: the default region.'
+                                  description: Overrides the target's region. If both are empty, the default region
+                                    is used.
                                 usePathStyle:
                                   type: boolean
-                                  description: Wins over the target's usePathStyle.
+                                  description: Overrides the target's usePathStyle.
                                 roleArn:
                                   type: string
                                   maxLength: 2048
-                                  description: 'Wins over the target''s roleArn; empty: no role.'
+                                  description: Overrides the target's roleArn. If both are empty, no role is assumed.
                                 sse:
                                   type: string
                                   enum:
@@ -1899,7 +1922,7 @@ spec:
                                 storageClass:
                                   type: string
                                   maxLength: 64
-                                  description: Another name of the target's storageClass.
+                                  description: Alias of the target's storageClass.
                                   x-kubernetes-validations:
                                   - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                                     message: expected a name such as "STANDARD_IA" or "Cool"
@@ -1909,7 +1932,7 @@ spec:
                                   additionalProperties:
                                     type: string
                                     maxLength: 256
-                                  description: Another name of the target's tags.
+                                  description: Alias of the target's tags.
                                 checksum:
                                   type: string
                                   enum:
@@ -1919,12 +1942,13 @@ spec:
                                   - Sha256
                                   - crc64nvme
                                   - Crc64nvme
-                                  description: What the store compares and keeps for each part, beside the request's
-                                    signature.
+                                  description: Checksum that the store verifies and keeps for each part, in addition
+                                    to the request signature.
                                 stsEndpoint:
                                   type: string
                                   maxLength: 2048
-                                  description: 'URL of the token service; empty: the store''s own, or Amazon''s.'
+                                  description: 'URL of the STS endpoint. Default: the store''s own endpoint, or
+                                    Amazon''s.'
                                   x-kubernetes-validations:
                                   - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                       ]*)?\??#?)$')
@@ -1932,8 +1956,8 @@ spec:
                                       or fragment
                                 objectLock:
                                   type: boolean
-                                  description: 'The bucket''s default retention locks objects: a refused delete
-                                    is expected.'
+                                  description: Set if the bucket's default retention locks objects, so that refused
+                                    deletes are expected.
                             gcs:
                               description: Provider gcs only.
                               type: object
@@ -1953,8 +1977,8 @@ spec:
                               - storageAccount
                               x-kubernetes-validations:
                               - rule: '!(has(self.encryptionScope) && self.encryptionScope != '''')'
-                                message: 'expected none: blocks are uploaded without naming a scope; set the container''s
-                                  default encryption scope'
+                                message: 'expected no value: uploads cannot specify a scope; set the container''s
+                                  default encryption scope instead'
                                 fieldPath: .encryptionScope
                               properties:
                                 storageAccount:
@@ -1965,16 +1989,16 @@ spec:
                                 container:
                                   type: string
                                   maxLength: 255
-                                  description: 'Container; empty: the bucket''s name.'
+                                  description: 'Name of the container. Default: the value of bucket.'
                                   x-kubernetes-validations:
                                   - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                                    message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                                    message: 'expected a bucket name: letters, digits, ., _ and -'
                                 encryptionScope:
                                   type: string
                                   maxLength: 64
-                                  description: 'Refused: set the container''s default encryption scope.'
+                                  description: 'Not supported: set the container''s default encryption scope instead.'
                             workloadIdentity:
-                              description: The cloud's identity for the run's pod.
+                              description: Cloud identity for the run's pod.
                               type: object
                               properties:
                                 serviceAccountAnnotations:
@@ -1982,16 +2006,16 @@ spec:
                                   maxProperties: 64
                                   additionalProperties:
                                     type: string
-                                  description: Set on the run's ServiceAccount.
+                                  description: Annotations for the run's ServiceAccount.
                                 podLabels:
                                   type: object
                                   maxProperties: 64
                                   additionalProperties:
                                     type: string
-                                  description: Set on the run's pod.
+                                  description: Labels for the run's pod.
                         schedule:
                           type: string
-                          description: 'When to copy what is missing there; empty: after every backup.'
+                          description: 'When to copy missing backups. Default: after every backup.'
                           maxLength: 256
                           x-kubernetes-validations:
                           - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
@@ -2010,10 +2034,10 @@ spec:
                               "@every 5m"
                         fallback:
                           type: boolean
-                          description: Take the backup when the primary target cannot. It is then trusted like that
-                            one.
+                          description: Store the backup here when the primary target fails. This target is then
+                            trusted like the primary.
                         retention:
-                          description: 'How long it keeps backups. Default: for ever.'
+                          description: 'How long this target keeps backups. Default: forever.'
                           type: object
                           properties:
                             maxCount:
@@ -2021,11 +2045,11 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may stay
-                                for a day.'
+                              description: Keep this many of the newest backups; 0 means no limit. Above 200, 2%
+                                more may remain for a day.
                             maxAge:
                               type: string
-                              description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                              description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
                               maxLength: 100
                               x-kubernetes-validations:
                               - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2036,40 +2060,40 @@ spec:
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each of this number of hours.
+                              description: Also keep the newest backup of each period, for this many hours.
                             keepDaily:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each of this number of days.
+                              description: Also keep the newest backup of each period, for this many days.
                             keepWeekly:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each of this number of ISO weeks.
+                              description: Also keep the newest backup of each period, for this many ISO weeks.
                             keepMonthly:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each of this number of months.
+                              description: Also keep the newest backup of each period, for this many months.
                             keepYearly:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: Also keep the newest backup of each of this number of years.
+                              description: Also keep the newest backup of each period, for this many years.
                             minKeep:
                               type: integer
                               format: int32
                               minimum: 0
                               maximum: 2147483647
-                              description: 'Number of good backups that are always kept. The newest is never dropped.
+                              description: 'Minimum number of good backups to keep. The newest is never deleted.
                                 Default: 1.'
                             preUpgrade:
-                              description: Rules for backups before upgrades. Without rules, they are kept for ever.
+                              description: Rules for pre-upgrade backups. Without rules, they are kept forever.
                               type: object
                               properties:
                                 maxCount:
@@ -2077,11 +2101,11 @@ spec:
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: 'Keep this many newest backups; 0: no limit. Over 200, 2% more may
-                                    stay for a day.'
+                                  description: Keep this many of the newest backups; 0 means no limit. Above 200,
+                                    2% more may remain for a day.
                                 maxAge:
                                   type: string
-                                  description: 'Drop backups older than this duration, e.g. 30d; empty: no limit.'
+                                  description: 'Delete backups older than this, e.g. 30d. Default: no limit.'
                                   maxLength: 100
                                   x-kubernetes-validations:
                                   - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2092,50 +2116,51 @@ spec:
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each of this number of hours.
+                                  description: Also keep the newest backup of each period, for this many hours.
                                 keepDaily:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each of this number of days.
+                                  description: Also keep the newest backup of each period, for this many days.
                                 keepWeekly:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each of this number of ISO weeks.
+                                  description: Also keep the newest backup of each period, for this many ISO weeks.
                                 keepMonthly:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each of this number of months.
+                                  description: Also keep the newest backup of each period, for this many months.
                                 keepYearly:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: Also keep the newest backup of each of this number of years.
+                                  description: Also keep the newest backup of each period, for this many years.
                                 minKeep:
                                   type: integer
                                   format: int32
                                   minimum: 0
                                   maximum: 2147483647
-                                  description: 'Number of good backups that are always kept. The newest is never
-                                    dropped. Default: 1.'
+                                  description: 'Minimum number of good backups to keep. The newest is never deleted.
+                                    Default: 1.'
                             countAdopted:
                               type: boolean
-                              description: Also count backups that verify adopted; otherwise only age drops them.
+                              description: Also count backups that verify adopted. Otherwise, they are only deleted
+                                by age.
                             evidenceDays:
                               type: integer
                               format: int32
                               minimum: 1
                               maximum: 36600
-                              description: 'Days to keep the evidence of a deleted backup, for report. Default:
-                                400.'
+                              description: 'Days to keep the evidence of a deleted backup, for the report command.
+                                Default: 400.'
                         prune:
-                          description: Apply its retention by runs of their own, with other credentials of the store.
+                          description: Apply this target's retention in separate runs, with separate storage credentials.
                           type: object
                           required:
                           - schedule
@@ -2144,7 +2169,7 @@ spec:
                             schedule:
                               type: string
                               minLength: 1
-                              description: When to apply the retention, in the form of the backups' schedule.
+                              description: When to apply retention, in the same format as the backup schedule.
                               maxLength: 256
                               x-kubernetes-validations:
                               - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
@@ -2162,21 +2187,21 @@ spec:
                                   1-12 or JAN-DEC, day of week 0-7 or SUN-SAT), @hourly, @daily, @weekly, @monthly,
                                   @yearly, "@every 5m"
                             credentialsSecretRef:
-                              description: Secret with credentials of the store that may delete.
+                              description: Secret with storage credentials that are allowed to delete.
                               type: object
                               x-kubernetes-map-type: atomic
                               properties:
                                 name:
                                   type: string
-                                  description: 'Name of the Secret; empty: none.'
+                                  description: Name of the Secret. Empty means no Secret.
                                   maxLength: 253
                                   x-kubernetes-validations:
                                   - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                                     message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                                   default: ''
-                    description: Further targets. Each gets a verified copy of every backup.
+                    description: Additional targets. Each gets a verified copy of every backup.
                   scrub:
-                    description: Read stored backups again, and verify them.
+                    description: Read stored backups back on a schedule, and verify them.
                     type: object
                     required:
                     - schedule
@@ -2184,7 +2209,7 @@ spec:
                       schedule:
                         type: string
                         minLength: 1
-                        description: When to read backups again, in the form of the backups' schedule.
+                        description: When to verify stored backups, in the same format as the backup schedule.
                         maxLength: 256
                         x-kubernetes-validations:
                         - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
@@ -2206,7 +2231,7 @@ spec:
                         format: int32
                         minimum: 1
                         maximum: 3650
-                        description: 'Read each backup at least once in this number of days. Default: 30.'
+                        description: 'Verify each backup at least once in this many days. Default: 30.'
                       maxBytesPerRun:
                         x-kubernetes-int-or-string: true
                         anyOf:
@@ -2215,7 +2240,7 @@ spec:
                         pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 0
                         maximum: 1125899906842624
-                        description: 'Read at most this number of bytes; 0: no limit.'
+                        description: Read at most this many bytes in one run; 0 means no limit.
                   restoreTest:
                     description: Restore backups into an isolated server, as a drill.
                     type: object
@@ -2228,12 +2253,12 @@ spec:
                       message: expected either schedule or everySuccessfulBackups
                       fieldPath: .everySuccessfulBackups
                     - rule: has(self.unseal) || !(has(self.canaries) && self.canaries.size() > 0)
-                      message: 'expected unseal beside it: without keys the server stays sealed'
+                      message: 'expected unseal to be set too: without keys, the server stays sealed'
                       fieldPath: .canaries
                     properties:
                       schedule:
                         type: string
-                        description: When to restore a backup, in the form of the backups' schedule.
+                        description: When to run a drill, in the same format as the backup schedule.
                         maxLength: 256
                         x-kubernetes-validations:
                         - rule: 'self == '''' || self.matches(r''^(?: *(?:(?:CRON_)?TZ=[^ ]+ +)?(?:@[A-Za-z]+(?:
@@ -2255,7 +2280,7 @@ spec:
                         format: int32
                         minimum: 0
                         maximum: 10000
-                        description: 'Instead of a schedule: after so many backups.'
+                        description: Run a drill after this many successful backups, instead of on a schedule.
                       select:
                         type: string
                         enum:
@@ -2270,14 +2295,14 @@ spec:
                         - RANDOM
                         description: 'Which backup to restore. Default: Latest.'
                       server:
-                        description: The server that loads backups. Without it, there are no drills.
+                        description: The server that loads backups. Without it, no drills run.
                         type: object
                         properties:
                           binary:
                             type: string
                             maxLength: 4096
-                            description: 'Path of the program, without Kubernetes. Default: bao or vault on the
-                              PATH.'
+                            description: 'Outside Kubernetes: path of the server binary. Default: bao or vault on
+                              the PATH.'
                           image:
                             type: string
                             maxLength: 1024
@@ -2286,39 +2311,40 @@ spec:
                             type: string
                             minLength: 1
                             maxLength: 1024
-                            description: 'On Kubernetes: the nodes'' seccomp profile that allows namespaces (docs/how-to/drills.md).
+                            description: 'On Kubernetes: a seccomp profile on the nodes that allows creating namespaces.
                               Default: bao-backup-drill.json.'
                           resources:
                             type: object
                             x-kubernetes-preserve-unknown-fields: true
-                            description: 'On Kubernetes: resources of the container with the server.'
+                            description: 'On Kubernetes: resources of the server''s container.'
                       unseal:
-                        description: The seal's keys. Without them, a drill proves less.
+                        description: The seal's keys. Without them, a drill checks less.
                         type: object
                         required:
                         - secretRef
                         properties:
                           secretRef:
-                            description: Secret with the keys, by the names of docs/how-to/drills.md.
+                            description: Secret with unseal-keys (Shamir), static-key, transit-url and transit-token,
+                              or kms-key.
                             type: object
                             x-kubernetes-map-type: atomic
                             properties:
                               name:
                                 type: string
-                                description: 'Name of the Secret; empty: none.'
+                                description: Name of the Secret. Empty means no Secret.
                                 maxLength: 253
                                 x-kubernetes-validations:
                                 - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                                   message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                                 default: ''
                       identitySecretRef:
-                        description: Secret whose files are identities that decrypt backups.
+                        description: Secret with the identities (private keys) that decrypt backups.
                         type: object
                         x-kubernetes-map-type: atomic
                         properties:
                           name:
                             type: string
-                            description: 'Name of the Secret; empty: none.'
+                            description: Name of the Secret. Empty means no Secret.
                             maxLength: 253
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -2337,30 +2363,30 @@ spec:
                               type: string
                               minLength: 1
                               maxLength: 1024
-                              description: With its engine, and the namespace before it.
+                              description: Path of the secret, including its namespace and engine.
                             sha256:
                               type: string
-                              description: Digest of its fields; see docs/how-to/drills.md.
+                              description: SHA-256 of the secret's fields as JSON, as jq -cjS prints them.
                         description: Secrets that the server must return.
                       deadlineSeconds:
                         type: integer
                         format: int32
                         minimum: 60
                         maximum: 86400
-                        description: 'How long a drill may take. Default: 3600.'
+                        description: 'Timeout for a drill. Default: 3600.'
                       validDays:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 3650
-                        description: 'How long a drill proves that backups restore. Default: 30.'
+                        description: 'Days for which a successful drill remains valid. Default: 30.'
                   objectives:
                     description: When backups, scrubs and drills are overdue.
                     type: object
                     properties:
                       maxAge:
                         type: string
-                        description: Of the last good backup, e.g. 26h.
+                        description: Maximum age of the last good backup, e.g. 26h.
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2368,7 +2394,7 @@ spec:
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       maxVerifyAge:
                         type: string
-                        description: Of the last full reading of a stored backup, e.g. 8d.
+                        description: Maximum time since a stored backup was last verified, e.g. 8d.
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2376,7 +2402,7 @@ spec:
                           message: expected a duration like "90s", "1h30m" or "3d" (w, d, h, m, s, ms)
                       maxDrillAge:
                         type: string
-                        description: Of the last drill that passed, e.g. 35d.
+                        description: Maximum time since the last successful drill, e.g. 35d.
                         maxLength: 100
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:(?:\+?(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h)|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:(?:[0-9]+\.?[0-9]*|\.[0-9]+)(?:ns|us|µs|μs|ms|s|m|h))*)$')
@@ -2389,14 +2415,14 @@ spec:
                       type: string
                       minLength: 1
                       maxLength: 63
-                    description: 'Names of the manager''s receivers to notify; empty: its default ones.'
+                    description: 'Names of the manager''s receivers to notify. Default: its default receivers.'
                   inventoryDropPercent:
                     type: integer
                     format: int32
                     minimum: 1
                     maximum: 100
-                    description: 'Warn, and drop no older backups, if a mount lost more than this share of its entries.
-                      100: never. Default: 50.'
+                    description: 'Warn, and keep older backups, if a mount loses more than this percentage of its
+                      entries. 100 disables the check. Default: 50.'
                   signing:
                     description: Sign each backup.
                     type: object
@@ -2410,7 +2436,7 @@ spec:
                         properties:
                           name:
                             type: string
-                            description: 'Name of the Secret; empty: none.'
+                            description: Name of the Secret. Empty means no Secret.
                             maxLength: 253
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -2432,22 +2458,23 @@ spec:
                         publicKey:
                           type: string
                           maxLength: 60
-                          description: 'Ed25519 public key: base64, as between the lines of its PEM.'
+                          description: 'Ed25519 public key in base64: the text between the BEGIN and END lines of
+                            its PEM file.'
                         notBefore:
                           type: string
                           anyOf:
                           - format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                           - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
-                          description: Only backups from this time on.
+                          description: Trust the key only for backups from this time on.
                         notAfter:
                           type: string
                           anyOf:
                           - format: date-time
                             pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                           - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
-                          description: Only backups until this time.
-                    description: If set, only backups that one of these keys signed count.
+                          description: Trust the key only for backups up to this time.
+                    description: If set, only backups signed by one of these keys are trusted.
                   auth:
                     description: How to log in.
                     type: object
@@ -2470,10 +2497,10 @@ spec:
                     - rule: (has(self.role) && self.role != '') || !(self.method in ['jwt', 'JWT', 'Jwt', 'kubernetes',
                         'KUBERNETES', 'Kubernetes', 'aws', 'AWS', 'Aws', 'azure', 'AZURE', 'Azure', 'gcp', 'GCP',
                         'Gcp'])
-                      message: expected the role, for this method
+                      message: expected a role, which this method requires
                       fieldPath: .role
                     - rule: (has(self.audience) && self.audience != '') || !(self.method in ['azure', 'AZURE', 'Azure'])
-                      message: expected the resource in the method's config
+                      message: expected the resource that is configured in the auth method
                       fieldPath: .audience
                     - rule: '!(has(self.secretRef) && has(self.secretRef.name) && self.secretRef.name != '''') ||
                         self.method in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'',
@@ -2483,7 +2510,7 @@ spec:
                       fieldPath: .secretRef
                     - rule: '!(has(self.file) && self.file != '''') || !(self.method in [''aws'', ''AWS'', ''Aws'',
                         ''azure'', ''AZURE'', ''Azure'', ''gcp'', ''GCP'', ''Gcp''])'
-                      message: 'expected none with this method: the run has an identity of the cloud'
+                      message: expected no value with this method, which uses the cloud identity of the run
                       fieldPath: .file
                     - rule: '!(self.method in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'',
                         ''AppRole'', ''userpass'', ''USERPASS'', ''Userpass'', ''UserPass'', ''ldap'', ''LDAP'',
@@ -2526,28 +2553,29 @@ spec:
                         - Azure
                         - GCP
                         - Gcp
-                        description: How to log in.
+                        description: Auth method to log in with.
                       mountPath:
                         type: string
                         maxLength: 512
-                        description: 'Mount of the method; empty: its usual one.'
+                        description: 'Mount path of the auth method. Default: the method''s standard path.'
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
-                          message: expected a mount such as "jwt" or "team/jwt", without "auth/" before it
+                          message: expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix
                       role:
                         type: string
                         maxLength: 512
-                        description: Role; methods jwt, kubernetes, cert, aws, azure and gcp. Optional for cert.
+                        description: Role to log in as, for the methods jwt, kubernetes, cert, aws, azure and gcp.
+                          Optional for cert.
                       audience:
                         type: string
                         maxLength: 512
-                        description: Audience of the token; methods jwt, kubernetes, aws and azure. With aws the
-                          value of the header X-Vault-AWS-IAM-Server-ID, if the server demands it.
+                        description: Audience of the token, for the methods jwt, kubernetes, aws and azure. For
+                          aws, the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it.
                       region:
                         type: string
                         maxLength: 64
-                        description: 'Region of the token service (STS) that the server asks; method aws. Empty:
-                          the global one.'
+                        description: 'Region of the STS endpoint that the server calls, for the method aws. Default:
+                          the global endpoint.'
                       secretRef:
                         description: Secret with role_id and secret_id (approle), username and password (userpass,
                           ldap), tls.crt and tls.key (cert), or token (token).
@@ -2556,7 +2584,7 @@ spec:
                         properties:
                           name:
                             type: string
-                            description: 'Name of the Secret; empty: none.'
+                            description: Name of the Secret. Empty means no Secret.
                             maxLength: 253
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -2565,31 +2593,31 @@ spec:
                       file:
                         type: string
                         maxLength: 4096
-                        description: 'Without Kubernetes: the file with the JWT or token, or the folder with the
-                          files that the Secret would have.'
+                        description: 'Outside Kubernetes: the file with the JWT or token, or a folder with one file
+                          for each key of the Secret.'
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                           message: expected an absolute path, without ".."
                   jwtAuthRole:
                     type: string
                     maxLength: 512
-                    description: Short for auth with method jwt and this role.
+                    description: Shorthand for auth with method jwt and this role.
                   tokenSecretRef:
-                    description: Short for auth with method token and this Secret (key token). jwtAuthRole wins
-                      over it.
+                    description: Shorthand for auth with method token and this Secret (key token). jwtAuthRole takes
+                      precedence.
                     type: object
                     x-kubernetes-map-type: atomic
                     properties:
                       name:
                         type: string
-                        description: 'Name of the Secret; empty: none.'
+                        description: Name of the Secret. Empty means no Secret.
                         maxLength: 253
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                           message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                         default: ''
                   jobTemplate:
-                    description: Additions to the runs' Jobs.
+                    description: Additional settings for the Jobs that run backups.
                     type: object
                     properties:
                       resources:
@@ -2618,16 +2646,16 @@ spec:
                         maxProperties: 64
                         additionalProperties:
                           type: string
-                        description: Further labels.
+                        description: Additional labels.
                       annotations:
                         type: object
                         maxProperties: 64
                         additionalProperties:
                           type: string
-                        description: Further annotations.
+                        description: Additional annotations.
                       serviceAccountName:
                         type: string
-                        description: 'ServiceAccount to use; empty: the manager creates one.'
+                        description: 'ServiceAccount to use. Default: the manager creates one.'
                         maxLength: 253
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -2651,14 +2679,14 @@ spec:
                               type: string
                               minLength: 1
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Further environment variables.
+                        description: Additional environment variables.
                       volumes:
                         type: array
                         maxItems: 64
                         items:
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
-                        description: Further volumes of the pod, e.g. the volume for backups with provider file.
+                        description: Additional volumes of the pod, e.g. the backup volume for provider file.
                       volumeMounts:
                         type: array
                         maxItems: 64
@@ -2678,9 +2706,9 @@ spec:
                   image:
                     type: string
                     maxLength: 1024
-                    description: 'Image of the runs; empty: the manager''s own.'
+                    description: 'Container image for runs. Default: the manager''s image.'
               connection:
-                description: Where the servers are, when no operator manages them.
+                description: How to reach servers that no operator manages.
                 type: object
                 x-kubernetes-validations:
                 - rule: (has(self.addresses) && self.addresses.size() > 0) != has(self.service)
@@ -2690,11 +2718,11 @@ spec:
                   fieldPath: .caFile
                 - rule: '!(has(self.clientCertFile) && self.clientCertFile != '''') || !has(self.clientCertSecretRef)
                     && (has(self.clientKeyFile) && self.clientKeyFile != '''')'
-                  message: expected clientKeyFile with it, and no clientCertSecretRef
+                  message: expected clientKeyFile to be set too, and clientCertSecretRef to be unset
                   fieldPath: .clientCertFile
                 - rule: '!(has(self.clientKeyFile) && self.clientKeyFile != '''') || (has(self.clientCertFile) &&
                     self.clientCertFile != '''')'
-                  message: expected clientCertFile with it
+                  message: expected clientCertFile to be set too
                   fieldPath: .clientKeyFile
                 properties:
                   addresses:
@@ -2707,12 +2735,12 @@ spec:
                       description: https://host:port
                       x-kubernetes-validations:
                       - rule: 'self == '''' || self.matches(r''^(?: *[hH][tT][tT][pP][sS]?://[^/?#@]+(/[-A-Za-z0-9._~%+:=/]*)?\??#?|unix:///.*[^/])$'')'
-                        message: expected a URL like "https://host:8200", without user name or query, or "unix:///run/openbao.sock"
-                    description: URLs of the servers or of a load balancer, with a path if a proxy needs one; a
-                      name stands for all the addresses that it has. Without Kubernetes also unix:///PATH, for a
-                      server that listens on a Unix socket.
+                        message: expected a URL like "https://host:8200" (without user name or query) or "unix:///run/openbao.sock"
+                    description: URLs of the servers or of a load balancer, with a path if a proxy needs one. A
+                      host name stands for all addresses that it resolves to. Outside Kubernetes, unix:///PATH selects
+                      a Unix socket.
                   service:
-                    description: Service of the servers.
+                    description: Service in front of the servers.
                     type: object
                     required:
                     - name
@@ -2727,7 +2755,7 @@ spec:
                           message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
                       namespace:
                         type: string
-                        description: 'Its namespace; empty: that of the document.'
+                        description: 'Namespace of the Service. Default: the document''s namespace.'
                         maxLength: 253
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -2741,10 +2769,10 @@ spec:
                   serverName:
                     type: string
                     maxLength: 253
-                    description: 'Name that certificates must hold; empty: the host of the address.'
+                    description: 'Name to verify the server certificates against. Default: the host of the address.'
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\]))$')
-                      message: expected a host's name, as "bao.example.com"
+                      message: expected a host name, such as "bao.example.com"
                   caSecretRef:
                     description: Secret with the CA to trust.
                     type: object
@@ -2763,19 +2791,19 @@ spec:
                         type: string
                         minLength: 1
                         maxLength: 253
-                        description: 'Key with the CA, PEM. Default: ca.crt.'
+                        description: 'Key that holds the CA certificate, in PEM format. Default: ca.crt.'
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:[A-Za-z0-9._-]+)$') && !self.matches(r'^\.\.?$'))
-                          message: 'expected a key of a Secret: letters, digits, ., _ and -'
+                          message: 'expected a Secret key: letters, digits, ., _ and -'
                   caFile:
                     type: string
                     maxLength: 4096
-                    description: 'Without Kubernetes: the file with the CA.'
+                    description: 'Outside Kubernetes: the CA certificate file.'
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                       message: expected an absolute path, without ".."
                   clientCertSecretRef:
-                    description: Secret with tls.crt and tls.key, for servers that demand a client certificate.
+                    description: Secret with tls.crt and tls.key, for servers that require a client certificate.
                     type: object
                     required:
                     - name
@@ -2791,29 +2819,29 @@ spec:
                   clientCertFile:
                     type: string
                     maxLength: 4096
-                    description: 'Without Kubernetes: the file with the client certificate, PEM.'
+                    description: 'Outside Kubernetes: the client certificate file, in PEM format.'
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                       message: expected an absolute path, without ".."
                   clientKeyFile:
                     type: string
                     maxLength: 4096
-                    description: 'Without Kubernetes: the file with its key, PEM.'
+                    description: 'Outside Kubernetes: the client key file, in PEM format.'
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                       message: expected an absolute path, without ".."
                   allowInsecure:
                     type: boolean
-                    description: Accept addresses with http that are not on the machine itself.
+                    description: Allow http addresses that are not on this machine.
               replicas:
                 type: integer
                 format: int32
                 minimum: 1
                 maximum: 99
-                description: 'How many servers the cluster has. Default: 3.'
+                description: 'Number of servers in the cluster. Default: 3.'
               paused:
                 type: boolean
-                description: Nothing is done for this cluster.
+                description: Pause all work for this cluster.
               profile:
                 type: string
               network:
@@ -2949,7 +2977,7 @@ spec:
                     format: date-time
                     pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                   lastSuccessfulBackup:
-                    description: The last proven backup, from the result of its run.
+                    description: The last stored backup, from the result of its run.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:
@@ -3631,7 +3659,7 @@ spec:
                                   format: date-time
                                   pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                   lastPrimaryBackup:
-                    description: The last proven backup, from the result of its run.
+                    description: The last stored backup, from the result of its run.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                     properties:

@@ -54,11 +54,11 @@ spec:
             - source
             x-kubernetes-validations:
             - rule: '!(has(self.jwtAuthRole) && self.jwtAuthRole != '''') || !has(self.auth)'
-              message: expected one login, and there is auth beside it
+              message: expected only one login, but auth is also set
               fieldPath: .jwtAuthRole
             - rule: '!(has(self.tokenSecretRef) && has(self.tokenSecretRef.name) && self.tokenSecretRef.name !=
                 '''') || !has(self.auth)'
-              message: expected one login, and there is auth beside it
+              message: expected only one login, but auth is also set
               fieldPath: .tokenSecretRef
             - rule: '!self.overrideOperationLock || self.force'
               message: 'expected only with force: true'
@@ -66,7 +66,7 @@ spec:
             - rule: '!(has(self.initialize) && self.initialize) || !(has(self.auth) || (has(self.jwtAuthRole) &&
                 self.jwtAuthRole != '''') || (has(self.tokenSecretRef) && has(self.tokenSecretRef.name) && self.tokenSecretRef.name
                 != ''''))'
-              message: 'expected no auth, jwtAuthRole or tokenSecretRef with it: an empty server has no logins'
+              message: 'expected auth, jwtAuthRole and tokenSecretRef to be unset: an empty server has no logins'
               fieldPath: .initialize
             - rule: self == oldSelf
               message: 'expected no change: a restore is made once, by a document of its own'
@@ -74,13 +74,13 @@ spec:
               cluster:
                 type: string
                 minLength: 1
-                description: Name of the OpenBaoCluster that is overwritten.
+                description: Name of the OpenBaoCluster to overwrite.
                 maxLength: 253
                 x-kubernetes-validations:
                 - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
                   message: 'expected a Kubernetes name: lower-case letters, digits, - and .'
               source:
-                description: The backup.
+                description: The backup to restore.
                 type: object
                 x-kubernetes-validations:
                 - rule: '[(has(self.key) && self.key != ''''), (has(self.latest) && self.latest), has(self.before)].filter(each,
@@ -96,11 +96,11 @@ spec:
                     x-kubernetes-validations:
                     - rule: (has(self.path) && self.path != '') || self.provider in ['s3', 'S3', 'gcs', 'GCS', 'Gcs',
                         'azure', 'AZURE', 'Azure']
-                      message: expected the folder, for provider file
+                      message: expected a folder, which provider file requires
                       fieldPath: .path
                     - rule: (has(self.bucket) && self.bucket != '') || !(self.provider in ['s3', 'S3', 'gcs', 'GCS',
                         'Gcs', 'azure', 'AZURE', 'Azure'])
-                      message: expected a text that is not empty, and it is missing
+                      message: expected a bucket name, but the field is missing
                       fieldPath: .bucket
                     - rule: '!(has(self.roleArn) && self.roleArn != '''') || self.provider in [''s3'', ''S3'']'
                       message: expected only with provider s3
@@ -110,21 +110,24 @@ spec:
                       fieldPath: .s3
                     - rule: '!(self.provider in [''s3'', ''S3'']) || !(has(self.storageClass) && self.storageClass
                         in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                      message: 'expected a class that can be read at once: receipts, verify and restore read it'
+                      message: 'expected a class with immediate access: receipts, verify and restore need to read
+                        the objects'
                       fieldPath: .storageClass
                     - rule: '!has(self.gcs) || self.provider in [''gcs'', ''GCS'', ''Gcs'']'
                       message: expected only with provider gcs
                       fieldPath: .gcs
                     - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''gcs'', ''GCS'',
                         ''Gcs''])'
-                      message: 'expected none with provider gcs: Google''s objects have no tags; use metadata'
+                      message: 'expected no value with provider gcs: Google Cloud Storage has no object tags; use
+                        metadata'
                       fieldPath: .tags
                     - rule: '!has(self.azure) || self.provider in [''azure'', ''AZURE'', ''Azure'']'
                       message: expected only with provider azure
                       fieldPath: .azure
                     - rule: '!(self.provider in [''azure'', ''AZURE'', ''Azure'']) || !(has(self.storageClass) &&
                         self.storageClass in [''Archive'', ''archive''])'
-                      message: 'expected a class that can be read at once: receipts, verify and restore read it'
+                      message: 'expected a class with immediate access: receipts, verify and restore need to read
+                        the objects'
                       fieldPath: .storageClass
                     - rule: '!(has(self.path) && self.path != '''') || self.provider in [''file'', ''FILE'', ''File'']'
                       message: expected only with provider file
@@ -135,49 +138,51 @@ spec:
                       fieldPath: .requireMount
                     - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(self.provider in [''file'',
                         ''FILE'', ''File''])'
-                      message: 'expected none with provider file: a folder has no such option'
+                      message: 'expected no value with provider file: folders do not support this option'
                       fieldPath: .storageClass
                     - rule: '!(has(self.tags) && self.tags.size() > 0) || !(self.provider in [''file'', ''FILE'',
                         ''File''])'
-                      message: 'expected none with provider file: a folder has no such option'
+                      message: 'expected no value with provider file: folders do not support this option'
                       fieldPath: .tags
                     - rule: '!(has(self.metadata) && self.metadata.size() > 0) || !(self.provider in [''file'',
                         ''FILE'', ''File''])'
-                      message: 'expected none with provider file: a folder has no such option'
+                      message: 'expected no value with provider file: folders do not support this option'
                       fieldPath: .metadata
                     - rule: '!has(self.objectLock) || !(self.provider in [''file'', ''FILE'', ''File''])'
-                      message: 'expected none with provider file: files cannot be locked; use snapshots of the volume'
+                      message: 'expected no value with provider file: files cannot be locked; use snapshots of the
+                        volume'
                       fieldPath: .objectLock
                     - rule: '!(has(self.proxy) && self.proxy != '''') || !(self.provider in [''file'', ''FILE'',
                         ''File''])'
-                      message: 'expected none with provider file: nothing is sent'
+                      message: 'expected no value with provider file: folders are not accessed over the network'
                       fieldPath: .proxy
                     - rule: '!(has(self.storageClass) && self.storageClass != '''') || !(has(self.s3) && has(self.s3.storageClass)
                         && self.s3.storageClass != '''')'
-                      message: 'expected either storageClass or s3.storageClass: they are the same'
+                      message: expected either storageClass or its alias s3.storageClass, not both
                       fieldPath: .storageClass
                     - rule: '!(has(self.tags) && self.tags.size() > 0) || !(has(self.s3) && has(self.s3.tags) &&
                         self.s3.tags.size() > 0)'
-                      message: 'expected either tags or s3.tags: they are the same'
+                      message: expected either tags or its alias s3.tags, not both
                       fieldPath: .tags
                     - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                         && !key.matches(r''(?i)^aws:''))'
-                      message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws: before
-                        them'
+                      message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without the
+                        prefix aws:'
                       fieldPath: .tags
                     - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9 +\-.:=_/]*)$''))'
                       message: 'expected values of letters, digits, spaces and + - . : = _ /'
                       fieldPath: .tags
                     - rule: '!has(self.metadata) || self.metadata.all(key, key.matches(r''^(?:[a-z][a-z0-9_]{0,127})$''))'
-                      message: expected names of lower-case letters, digits and _, that begin with a letter
+                      message: expected names that begin with a letter and contain only lower-case letters, digits
+                        and _
                       fieldPath: .metadata
                     - rule: '!has(self.metadata) || self.metadata.all(key, self.metadata[key].matches(r''^(?:[!-~](?:[
                         -~]*[!-~])?)$''))'
-                      message: expected values in ASCII, not empty and without spaces around them
+                      message: expected non-empty ASCII values without leading or trailing spaces
                       fieldPath: .metadata
                     - rule: '!has(self.metadata) || self.metadata.map(key, key.size() + self.metadata[key].size()).sum()
                         <= 2048'
-                      message: expected at most 2048 bytes in all, names and values
+                      message: expected names and values to total at most 2048 bytes
                       fieldPath: .metadata
                     properties:
                       provider:
@@ -194,12 +199,12 @@ spec:
                         - Azure
                         - FILE
                         - File
-                        description: Kind of storage.
+                        description: Storage provider.
                         default: s3
                       endpoint:
                         type: string
                         maxLength: 2048
-                        description: 'URL of the service; empty: the provider''s own.'
+                        description: 'URL of the storage service. Default: the provider''s endpoint.'
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                             ]*)?\??#?)$')
@@ -207,10 +212,11 @@ spec:
                       bucket:
                         type: string
                         maxLength: 255
-                        description: Bucket; with azure the container. Required unless the provider is file.
+                        description: Name of the bucket, or of the container with azure. Required unless the provider
+                          is file.
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                          message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                          message: 'expected a bucket name: letters, digits, ., _ and -'
                       path:
                         type: string
                         maxLength: 4096
@@ -224,10 +230,10 @@ spec:
                       pathPrefix:
                         type: string
                         maxLength: 1024
-                        description: Before the namespace in each key.
+                        description: Prefix of each key, before the namespace.
                         x-kubernetes-validations:
                         - rule: self == '' || (self.matches(r'^(?:/*(?:[^/]+(?:/[^/]+)*)?/*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
-                          message: expected a path of folders, none of them empty, "." or ".."
+                          message: expected a path with no empty, "." or ".." segment
                       credentialsSecretRef:
                         description: Secret with the storage credentials.
                         type: object
@@ -235,7 +241,7 @@ spec:
                         properties:
                           name:
                             type: string
-                            description: 'Name of the Secret; empty: none.'
+                            description: Name of the Secret. Empty means no Secret.
                             maxLength: 253
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -249,14 +255,14 @@ spec:
                         pattern: ^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$
                         minimum: 5242880
                         maximum: 5368709120
-                        description: Bytes of each part of an upload.
+                        description: Size of each part of an upload, in bytes.
                         default: 10485760
                       concurrency:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 10
-                        description: Number of parts that are uploaded at once.
+                        description: Number of parts to upload in parallel.
                         default: 3
                       region:
                         type: string
@@ -266,15 +272,15 @@ spec:
                       roleArn:
                         type: string
                         maxLength: 2048
-                        description: 'S3 only: role to assume by web identity.'
+                        description: 'S3 only: role to assume with a web identity token.'
                       usePathStyle:
                         type: boolean
-                        description: 'S3 only: put the bucket into the path of URLs.'
+                        description: 'S3 only: use path-style URLs, with the bucket in the path.'
                         default: false
                       storageClass:
                         type: string
                         maxLength: 64
-                        description: 'Storage class or access tier of the objects; empty: the bucket''s.'
+                        description: 'Storage class or access tier of the objects. Default: the bucket''s.'
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                           message: expected a name such as "STANDARD_IA" or "Cool"
@@ -284,7 +290,7 @@ spec:
                         additionalProperties:
                           type: string
                           maxLength: 256
-                        description: Tags of the objects, s3 and azure.
+                        description: Tags of the objects, for s3 and azure.
                       metadata:
                         type: object
                         maxProperties: 32
@@ -293,7 +299,7 @@ spec:
                           maxLength: 2048
                         description: Metadata of the objects, at most 2 KiB.
                       objectLock:
-                        description: Lock each object; the bucket has to allow locks.
+                        description: Lock each object. The bucket must allow object locks.
                         type: object
                         required:
                         - mode
@@ -308,13 +314,13 @@ spec:
                             - Governance
                             - compliance
                             - Compliance
-                            description: 'COMPLIANCE: nobody can end the lock early.'
+                            description: Lock mode. With COMPLIANCE, nobody can remove the lock early.
                           days:
                             type: integer
                             format: int32
                             minimum: 1
                             maximum: 36500
-                            description: Days, counted from the start of the upload.
+                            description: Days to lock each object, from the start of its upload.
                       encryption:
                         description: Encrypt backups before the upload, in the age format.
                         type: object
@@ -336,13 +342,14 @@ spec:
                               x-kubernetes-validations:
                               - rule: 'self == '''' || self.matches(r''^(?:age1[a-z0-9]{58}|ssh-(?:ed25519|rsa)
                                   [A-Za-z0-9+/=]+(?: .*)?)$'')'
-                                message: 'expected a whole public key: age1..., ssh-ed25519 ... or ssh-rsa ...;
-                                  never the private one'
-                            description: Public keys. The private key of each one decrypts the backups. Name two.
+                                message: expected a complete public key (age1..., ssh-ed25519 ... or ssh-rsa ...),
+                                  never the private key
+                            description: Public keys to encrypt to. Any one of their private keys decrypts the backups.
+                              List at least two.
                       proxy:
                         type: string
                         maxLength: 2048
-                        description: 'URL of the HTTP proxy; empty: HTTPS_PROXY and NO_PROXY of the run.'
+                        description: 'URL of the HTTP proxy. Default: the run''s HTTPS_PROXY and NO_PROXY.'
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP]://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?/?\??#?)$')
                           message: expected a URL like "http://proxy.example.com:3128", without user name or path
@@ -360,72 +367,73 @@ spec:
                         format: int32
                         minimum: 1
                         maximum: 300
-                        description: 'How long a connection to the store may take. Default: 5.'
+                        description: 'Timeout for connecting to the store. Default: 5.'
                       requestTimeoutSeconds:
                         type: integer
                         format: int32
                         minimum: 5
                         maximum: 3600
-                        description: 'How long one request may take, with a part as its body. Default: 60.'
+                        description: 'Timeout for one request, including the upload of a part. Default: 60.'
                       maxRetries:
                         type: integer
                         format: int32
                         minimum: 0
                         maximum: 20
-                        description: 'How often a failed request is repeated. Default: 5.'
+                        description: 'Maximum number of retries of a failed request. Default: 5.'
                       retryTimeoutSeconds:
                         type: integer
                         format: int32
                         minimum: 1
                         maximum: 3600
-                        description: 'How long a failed request may be repeated. Default: 60.'
+                        description: 'Maximum time to keep retrying a failed request. Default: 60.'
                       insecureSkipVerify:
                         type: boolean
                         description: Do not verify the store's certificate.
                       allowInsecure:
                         type: boolean
-                        description: Accept an endpoint with http that is not on the machine itself.
+                        description: Allow an http endpoint that is not on this machine.
                       s3:
                         description: Provider s3 only.
                         type: object
                         x-kubernetes-validations:
                         - rule: '!(has(self.sse) && self.sse in [''SSE-C'', ''sse-c'', ''Sse-c''])'
-                          message: 'expected AES256, aws:kms or aws:kms:dsse: with SSE-C the key would have to be
-                            beside each request, in whatever lists, verifies or restores, and a backup is lost with
-                            it'
+                          message: 'expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because every
+                            command that lists, verifies or restores would need the key, and losing the key would
+                            lose the backups'
                           fieldPath: .sse
                         - rule: '!(has(self.kmsKeyId) && self.kmsKeyId != '''') || has(self.sse) && self.sse in
                             [''aws:kms'', ''AWS:KMS'', ''Aws:kms'', ''aws:kms:dsse'', ''AWS:KMS:DSSE'', ''Aws:kms:dsse'']'
-                          message: expected aws:kms or aws:kms:dsse, since there is a kmsKeyId
+                          message: expected aws:kms or aws:kms:dsse, because kmsKeyId is set
                           fieldPath: .sse
                         - rule: '!(has(self.storageClass) && self.storageClass in [''DEEP_ARCHIVE'', ''GLACIER''])'
-                          message: 'expected a class that can be read at once: receipts, verify and restore read
-                            it'
+                          message: 'expected a class with immediate access: receipts, verify and restore need to
+                            read the objects'
                           fieldPath: .storageClass
                         - rule: '!has(self.tags) || self.tags.all(key, key.matches(r''^(?:[A-Za-z0-9 +\-.:=_/]{1,128})$'')
                             && !key.matches(r''(?i)^aws:''))'
-                          message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, not aws:
-                            before them'
+                          message: 'expected keys of 1 to 128 letters, digits, spaces and + - . : = _ /, without
+                            the prefix aws:'
                           fieldPath: .tags
                         - rule: '!has(self.tags) || self.tags.all(key, self.tags[key].matches(r''^(?:[A-Za-z0-9
                             +\-.:=_/]*)$''))'
                           message: 'expected values of letters, digits, spaces and + - . : = _ /'
                           fieldPath: .tags
                         - rule: '!(has(self.stsEndpoint) && self.stsEndpoint != '''') || self.stsEndpoint.matches(r''^https://'')'
-                          message: expected a URL with https
+                          message: expected an https URL
                           fieldPath: .stsEndpoint
                         properties:
                           region:
                             type: string
                             maxLength: 64
-                            description: 'Wins over the target''s region; empty: the default region.'
+                            description: Overrides the target's region. If both are empty, the default region is
+                              used.
                           usePathStyle:
                             type: boolean
-                            description: Wins over the target's usePathStyle.
+                            description: Overrides the target's usePathStyle.
                           roleArn:
                             type: string
                             maxLength: 2048
-                            description: 'Wins over the target''s roleArn; empty: no role.'
+                            description: Overrides the target's roleArn. If both are empty, no role is assumed.
                           sse:
                             type: string
                             enum:
@@ -449,7 +457,7 @@ spec:
                           storageClass:
                             type: string
                             maxLength: 64
-                            description: Another name of the target's storageClass.
+                            description: Alias of the target's storageClass.
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[A-Za-z][A-Za-z0-9_-]*)$')
                               message: expected a name such as "STANDARD_IA" or "Cool"
@@ -459,7 +467,7 @@ spec:
                             additionalProperties:
                               type: string
                               maxLength: 256
-                            description: Another name of the target's tags.
+                            description: Alias of the target's tags.
                           checksum:
                             type: string
                             enum:
@@ -469,11 +477,12 @@ spec:
                             - Sha256
                             - crc64nvme
                             - Crc64nvme
-                            description: What the store compares and keeps for each part, beside the request's signature.
+                            description: Checksum that the store verifies and keeps for each part, in addition to
+                              the request signature.
                           stsEndpoint:
                             type: string
                             maxLength: 2048
-                            description: 'URL of the token service; empty: the store''s own, or Amazon''s.'
+                            description: 'URL of the STS endpoint. Default: the store''s own endpoint, or Amazon''s.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[hH][tT][tT][pP][sS]?://(?:[A-Za-z0-9](?:[A-Za-z0-9._-]*[A-Za-z0-9.])?|\[[0-9A-Fa-f:.]+\])(?::0*[1-9][0-9]{0,4})?(?:/[^?#
                                 ]*)?\??#?)$')
@@ -481,7 +490,8 @@ spec:
                                 fragment
                           objectLock:
                             type: boolean
-                            description: 'The bucket''s default retention locks objects: a refused delete is expected.'
+                            description: Set if the bucket's default retention locks objects, so that refused deletes
+                              are expected.
                       gcs:
                         description: Provider gcs only.
                         type: object
@@ -501,8 +511,8 @@ spec:
                         - storageAccount
                         x-kubernetes-validations:
                         - rule: '!(has(self.encryptionScope) && self.encryptionScope != '''')'
-                          message: 'expected none: blocks are uploaded without naming a scope; set the container''s
-                            default encryption scope'
+                          message: 'expected no value: uploads cannot specify a scope; set the container''s default
+                            encryption scope instead'
                           fieldPath: .encryptionScope
                         properties:
                           storageAccount:
@@ -513,16 +523,16 @@ spec:
                           container:
                             type: string
                             maxLength: 255
-                            description: 'Container; empty: the bucket''s name.'
+                            description: 'Name of the container. Default: the value of bucket.'
                             x-kubernetes-validations:
                             - rule: self == '' || self.matches(r'^(?:[A-Za-z0-9][A-Za-z0-9._-]*)$')
-                              message: 'expected a bucket''s name: letters, digits, ., _ and -'
+                              message: 'expected a bucket name: letters, digits, ., _ and -'
                           encryptionScope:
                             type: string
                             maxLength: 64
-                            description: 'Refused: set the container''s default encryption scope.'
+                            description: 'Not supported: set the container''s default encryption scope instead.'
                       workloadIdentity:
-                        description: The cloud's identity for the run's pod.
+                        description: Cloud identity for the run's pod.
                         type: object
                         properties:
                           serviceAccountAnnotations:
@@ -530,38 +540,38 @@ spec:
                             maxProperties: 64
                             additionalProperties:
                               type: string
-                            description: Set on the run's ServiceAccount.
+                            description: Annotations for the run's ServiceAccount.
                           podLabels:
                             type: object
                             maxProperties: 64
                             additionalProperties:
                               type: string
-                            description: Set on the run's pod.
+                            description: Labels for the run's pod.
                   targetName:
                     type: string
                     description: Use only this target of the cluster, also for the safety backup.
                     maxLength: 20
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:[a-z](?:[-a-z0-9]*[a-z0-9])?)$')
-                      message: expected a short name of lower-case letters, digits and -, as "offsite"
+                      message: expected a short name of lower-case letters, digits and -, such as "offsite"
                   key:
                     type: string
                     maxLength: 1024
                     description: Key of the backup's object.
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:[^/]+(?:/[^/]+)*)$') && !self.matches(r'(?:^|/)\.\.?(?:/|$)'))
-                      message: expected a key like "prefix/namespace/cluster/name.snap", no part of it empty, "."
-                        or ".."
+                      message: expected a key like "prefix/namespace/cluster/name.snap", with no empty, "." or ".."
+                        segment
                   latest:
                     type: boolean
-                    description: The newest good backup of the cluster.
+                    description: Restore the cluster's newest good backup.
                   before:
                     type: string
                     anyOf:
                     - format: date-time
                       pattern: ([Zz]|[+-][0-9]{2}:[0-9]{2})$
                     - pattern: ^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$
-                    description: The newest good backup of the cluster until this time.
+                    description: Restore the cluster's newest good backup up to this time.
                   expectedDigest:
                     type: string
                     maxLength: 71
@@ -572,11 +582,11 @@ spec:
                   expectedClusterID:
                     type: string
                     maxLength: 128
-                    description: The backup must be of the cluster with this id.
+                    description: The backup must come from the cluster with this ID.
                   expectedVersion:
                     type: string
                     maxLength: 64
-                    description: The backup must be of a server of this version.
+                    description: The backup must come from a server with this version.
                   expectedSize:
                     type: integer
                     format: int64
@@ -585,24 +595,24 @@ spec:
                     description: The object must have this size in bytes.
                   maxSnapshotSizeBytes:
                     x-kubernetes-preserve-unknown-fields: true
-                    description: 'Of a later version: accepted, and ignored.'
+                    description: 'Field of a later version: accepted and ignored.'
               initialize:
                 type: boolean
-                description: Initialise empty servers, and restore into them, without a login or a safety backup.
-                  It is refused if any server is initialised.
+                description: Initialise empty servers and restore into them, without a login or a safety backup.
+                  Fails if any server is already initialised.
               jwtAuthRole:
                 type: string
                 maxLength: 512
-                description: Short for auth with method jwt and this role.
+                description: Shorthand for auth with method jwt and this role.
               tokenSecretRef:
-                description: Short for auth with method token and this Secret (key token). jwtAuthRole wins over
-                  it.
+                description: Shorthand for auth with method token and this Secret (key token). jwtAuthRole takes
+                  precedence.
                 type: object
                 x-kubernetes-map-type: atomic
                 properties:
                   name:
                     type: string
-                    description: 'Name of the Secret; empty: none.'
+                    description: Name of the Secret. Empty means no Secret.
                     maxLength: 253
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -629,10 +639,10 @@ spec:
                   fieldPath: .region
                 - rule: (has(self.role) && self.role != '') || !(self.method in ['jwt', 'JWT', 'Jwt', 'kubernetes',
                     'KUBERNETES', 'Kubernetes', 'aws', 'AWS', 'Aws', 'azure', 'AZURE', 'Azure', 'gcp', 'GCP', 'Gcp'])
-                  message: expected the role, for this method
+                  message: expected a role, which this method requires
                   fieldPath: .role
                 - rule: (has(self.audience) && self.audience != '') || !(self.method in ['azure', 'AZURE', 'Azure'])
-                  message: expected the resource in the method's config
+                  message: expected the resource that is configured in the auth method
                   fieldPath: .audience
                 - rule: '!(has(self.secretRef) && has(self.secretRef.name) && self.secretRef.name != '''') || self.method
                     in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'', ''AppRole'', ''userpass'',
@@ -642,7 +652,7 @@ spec:
                   fieldPath: .secretRef
                 - rule: '!(has(self.file) && self.file != '''') || !(self.method in [''aws'', ''AWS'', ''Aws'',
                     ''azure'', ''AZURE'', ''Azure'', ''gcp'', ''GCP'', ''Gcp''])'
-                  message: 'expected none with this method: the run has an identity of the cloud'
+                  message: expected no value with this method, which uses the cloud identity of the run
                   fieldPath: .file
                 - rule: '!(self.method in [''token'', ''TOKEN'', ''Token'', ''approle'', ''APPROLE'', ''Approle'',
                     ''AppRole'', ''userpass'', ''USERPASS'', ''Userpass'', ''UserPass'', ''ldap'', ''LDAP'', ''Ldap'',
@@ -685,28 +695,29 @@ spec:
                     - Azure
                     - GCP
                     - Gcp
-                    description: How to log in.
+                    description: Auth method to log in with.
                   mountPath:
                     type: string
                     maxLength: 512
-                    description: 'Mount of the method; empty: its usual one.'
+                    description: 'Mount path of the auth method. Default: the method''s standard path.'
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:[^/ ]+(?:/[^/ ]+)*/?)$') && !self.matches(r'^auth/'))
-                      message: expected a mount such as "jwt" or "team/jwt", without "auth/" before it
+                      message: expected a mount such as "jwt" or "team/jwt", without the "auth/" prefix
                   role:
                     type: string
                     maxLength: 512
-                    description: Role; methods jwt, kubernetes, cert, aws, azure and gcp. Optional for cert.
+                    description: Role to log in as, for the methods jwt, kubernetes, cert, aws, azure and gcp. Optional
+                      for cert.
                   audience:
                     type: string
                     maxLength: 512
-                    description: Audience of the token; methods jwt, kubernetes, aws and azure. With aws the value
-                      of the header X-Vault-AWS-IAM-Server-ID, if the server demands it.
+                    description: Audience of the token, for the methods jwt, kubernetes, aws and azure. For aws,
+                      the value of the X-Vault-AWS-IAM-Server-ID header, if the server requires it.
                   region:
                     type: string
                     maxLength: 64
-                    description: 'Region of the token service (STS) that the server asks; method aws. Empty: the
-                      global one.'
+                    description: 'Region of the STS endpoint that the server calls, for the method aws. Default:
+                      the global endpoint.'
                   secretRef:
                     description: Secret with role_id and secret_id (approle), username and password (userpass, ldap),
                       tls.crt and tls.key (cert), or token (token).
@@ -715,7 +726,7 @@ spec:
                     properties:
                       name:
                         type: string
-                        description: 'Name of the Secret; empty: none.'
+                        description: Name of the Secret. Empty means no Secret.
                         maxLength: 253
                         x-kubernetes-validations:
                         - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -724,19 +735,19 @@ spec:
                   file:
                     type: string
                     maxLength: 4096
-                    description: 'Without Kubernetes: the file with the JWT or token, or the folder with the files
-                      that the Secret would have.'
+                    description: 'Outside Kubernetes: the file with the JWT or token, or a folder with one file
+                      for each key of the Secret.'
                     x-kubernetes-validations:
                     - rule: self == '' || (self.matches(r'^(?:/.*)$') && !self.matches(r'(?:^|/)\.\.(?:/|$)'))
                       message: expected an absolute path, without ".."
               identitySecretRef:
-                description: Secret whose files are identities that decrypt the backup.
+                description: Secret with the identities (private keys) that decrypt backups.
                 type: object
                 x-kubernetes-map-type: atomic
                 properties:
                   name:
                     type: string
-                    description: 'Name of the Secret; empty: none.'
+                    description: Name of the Secret. Empty means no Secret.
                     maxLength: 253
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -745,29 +756,29 @@ spec:
               image:
                 type: string
                 maxLength: 1024
-                description: 'Image of the run; empty: the manager''s own.'
+                description: 'Container image for the run. Default: the manager''s image.'
               force:
                 type: boolean
-                description: Also restore backups with other seal keys, and backups of a newer version.
+                description: Allow backups with different seal keys, and backups from a newer version.
                 default: false
               acceptOtherKeys:
                 type: boolean
-                description: Also restore if the cluster needs other unseal keys afterwards.
+                description: Restore even if the cluster will need different unseal keys afterwards.
               overrideOperationLock:
                 type: boolean
-                description: Take over the cluster's lock if somebody else holds it. Needs force.
+                description: Take over the cluster's lock if another operation holds it. Requires force.
                 default: false
               safetyBackup:
                 type: boolean
-                description: 'Back up the present data first, if the cluster is healthy. Default: true.'
+                description: 'Back up the current data first, if the cluster is healthy. Default: true.'
               activeDeadlineSeconds:
                 type: integer
                 format: int32
                 minimum: 10
                 maximum: 604800
-                description: 'How long the restore may take. Default: 14400.'
+                description: 'Timeout for the restore. Default: 14400.'
               jobTemplate:
-                description: For the run's Job.
+                description: Additional settings for the restore's Job.
                 type: object
                 properties:
                   resources:
@@ -796,16 +807,16 @@ spec:
                     maxProperties: 64
                     additionalProperties:
                       type: string
-                    description: Further labels.
+                    description: Additional labels.
                   annotations:
                     type: object
                     maxProperties: 64
                     additionalProperties:
                       type: string
-                    description: Further annotations.
+                    description: Additional annotations.
                   serviceAccountName:
                     type: string
-                    description: 'ServiceAccount to use; empty: the manager creates one.'
+                    description: 'ServiceAccount to use. Default: the manager creates one.'
                     maxLength: 253
                     x-kubernetes-validations:
                     - rule: self == '' || self.matches(r'^(?:[a-z0-9](?:[-a-z0-9]*[a-z0-9])?(?:\.[a-z0-9](?:[-a-z0-9]*[a-z0-9])?)*)$')
@@ -829,14 +840,14 @@ spec:
                           type: string
                           minLength: 1
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Further environment variables.
+                    description: Additional environment variables.
                   volumes:
                     type: array
                     maxItems: 64
                     items:
                       type: object
                       x-kubernetes-preserve-unknown-fields: true
-                    description: Further volumes of the pod, e.g. the volume for backups with provider file.
+                    description: Additional volumes of the pod, e.g. the backup volume for provider file.
                   volumeMounts:
                     type: array
                     maxItems: 64
@@ -846,16 +857,16 @@ spec:
                     description: Where the container mounts the volumes.
               clusterTemplate:
                 x-kubernetes-preserve-unknown-fields: true
-                description: 'Of a later version: a restore into a cluster of its own is not done here.'
+                description: Field of a later version. Restoring into a separate cluster is not supported.
               targetLifecycle:
                 x-kubernetes-preserve-unknown-fields: true
-                description: 'Of a later version: accepted, and ignored.'
+                description: 'Field of a later version: accepted and ignored.'
               cleanupAfterSeconds:
                 x-kubernetes-preserve-unknown-fields: true
-                description: 'Of a later version: accepted, and ignored.'
+                description: 'Field of a later version: accepted and ignored.'
               serviceAccountName:
                 x-kubernetes-preserve-unknown-fields: true
-                description: 'Of a later version: accepted, and ignored.'
+                description: 'Field of a later version: accepted and ignored.'
           status:
             description: '`status` of a restore.'
             type: object
@@ -875,21 +886,21 @@ spec:
               startTime:
                 type: string
                 format: date-time
-                description: When it began.
+                description: When the restore started.
               completionTime:
                 type: string
                 format: date-time
-                description: When it ended, with or without success.
+                description: When the restore succeeded or failed.
               snapshotKey:
                 type: string
                 description: Key of the object that is restored.
               snapshotSize:
                 type: integer
                 format: int64
-                description: Its bytes.
+                description: Size of the object in bytes.
               snapshotTarget:
                 type: string
-                description: Name of the target that supplied it, if the restore searched several.
+                description: Name of the target that supplied the backup, if the restore searched several.
               safetyBackupKey:
                 type: string
                 description: 'Key of the safety backup: restore it to undo this restore.'
@@ -898,10 +909,10 @@ spec:
                 description: Name of the cluster's target that has the safety backup.
               runUID:
                 type: string
-                description: Uid of the only Job that may restore.
+                description: UID of the only Job that may perform the restore.
               reason:
                 type: string
-                description: Reason for waiting, or for the result, as one word for machines.
+                description: Machine-readable reason for the wait or the result.
               message:
                 type: string
                 description: What happened, and what to do next.
