@@ -78,7 +78,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
     )(with_policy)
     for name in reversed(_COUNTS):
         words = {
-            "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces all rules of the document.",
+            "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces the document's rules.",
             "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
             " document's, or 1.",
         }
