@@ -296,7 +296,7 @@ def roll_back(person: Person) -> None:
     person.paste(ROLL_BACK, 1, [(TOKEN_ASKED, person.old.token)])
     person.paste(ROLL_BACK, 2)
     printed = person.paste(ROLL_BACK, 3, [CONFIRMATION])
-    assert ("\nrestart the standbys " in printed) == cluster.program.is_openbao, printed
+    assert ("\nnext: restart the standbys " in printed) == cluster.program.is_openbao, printed
     assert cluster.ask("GET", KNOWN)["data"] == OLD
 
 
