@@ -176,7 +176,7 @@ def test_a_token_is_one_word(content: str, folder: Path) -> None:
     (folder / "token").write_text(content, encoding="utf-8")
     with ScriptedServer({}) as server:
         bao, leader = client(server, folder, AuthMethod.TOKEN)
-        with pytest.raises(LoginError, match="more than one word") as caught:
+        with pytest.raises(LoginError, match="contains white space") as caught:
             bao.login(leader)
         assert content.split(maxsplit=1)[0] not in caught.value.message
         assert server.seen == []

@@ -107,9 +107,9 @@ def test_a_login_by_the_helper(
 @pytest.mark.parametrize(
     ("script", "why", "next_step"),
     [
-        ("echo s.secret; exit 3", "it failed with the exit code 3", "run bao login"),
-        ("", "it printed nothing", "run bao login"),
-        ("echo s.secret s.secret", "it is more than one word", "let it print only the token"),
+        ("echo s.secret; exit 3", "helper failed with exit code 3", "run bao login"),
+        ("", "helper printed nothing", "run bao login"),
+        ("echo s.secret s.secret", "contains white space", "make the helper print only the token"),
     ],
 )
 def test_a_helper_without_a_token(

@@ -204,7 +204,7 @@ def test_all_nodes_are_sealed_in_mid_stream() -> None:
         flow.take()
     assert (caught.value.exit_code, caught.value.reason) == (3, "NoLeader")
     assert "https://bao-0:8200: sealed" in caught.value.why
-    assert flow.warnings == ("the login token was not revoked: it is not the leader any more",)
+    assert flow.warnings == ("the login token was not revoked: the server is no longer the leader",)
     assert KEY not in site.visible()
 
 

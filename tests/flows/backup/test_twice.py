@@ -160,7 +160,7 @@ def test_warnings_are_told_also_when_another_start_was_faster() -> None:
     site.reporter.at_bytes = (len(site.archive), be_faster)
     taken = flow.take()
     assert taken.found
-    assert taken.warnings == ("the login token was not revoked: it is not the leader any more",)
+    assert taken.warnings == ("the login token was not revoked: the server is no longer the leader",)
 
 
 POINTS = [("before", "put"), ("after", "put"), ("after", "head"), ("before", "create"), ("after", "create")]

@@ -197,7 +197,7 @@ def test_version_1_and_other_places(accident: Accident) -> None:
     assert accident.secret("er/x")[0]["name"] == "app/deep/er/x"
     done = accident.restore("two/app/", "-r", "--into", "one/copy/")
     assert "the metadata is not restored" in done.out
-    assert ("one/ is KV version 1" in done.err, "not one/data/PATH" in done.err) == (True, True)
+    assert ("one/ is KV version 1" in done.err, "instead of one/data/PATH" in done.err) == (True, True)
     assert accident.read("one/copy/db") == VALUE
     consequence = "applications and policies must use one/PATH instead of one/data/PATH"
     assert consequence in done.out

@@ -130,7 +130,7 @@ def test_without_the_engine_s_limit_the_worst_case_is_named(accident: Accident) 
     assert ("may destroy versions 1 to 2" in said, "stays" in said) == (True, False), said
     grant(accident, RIGHTS | {"two/config": ["read"]})
     said = accident.restore("two/db", "--dry-run").err
-    assert ("destroy" in said, "stays" in said) == (False, True), said
+    assert ("destroy" in said, "will be kept" in said) == (False, True), said
 
 
 def test_a_rate_limit_only_slows_it_down(accident: Accident) -> None:

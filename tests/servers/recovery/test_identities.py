@@ -199,7 +199,7 @@ def test_restrictions_are_back_before_the_role(company):
             failed = company.restore(*WHOLE, to=front.url)
         assert (failed.code, company.has_role()) == (1, False), failed.err
         if failing.endswith("entity-alias"):
-            assert "binds the login mallory of auth/sso/ to its entity again" in failed.notes.values()
+            assert "rebinds the login mallory of auth/sso/ to its entity" in failed.notes.values()
             company.ask("DELETE", "sys/auth/sso")  # the group's alias is now at a second disabled method
     done = company.restore(*WHOLE)
     assert (done.code, json.loads(done.out)["warnings"]) == (0, []), done.err
@@ -276,7 +276,7 @@ def test_a_token_without_identity_permissions(company):
     assert (refused.code, refused.plan["auth/sso/role/staff"], company.has_role()) == (1, "left out", False)
     losses = [text for text in json.loads(refused.out)["warnings"] if "could log in" in text]
     assert sorted(text.split()[1] for text in losses) == ["dan", "mallory", "root", "the"]
-    assert all("it needs list on identity/entity-alias/id" in text for text in losses)
+    assert all("the token needs list on identity/entity-alias/id" in text for text in losses)
     assert ALLOW in refused.err.splitlines()[-1]
 
     site = company.site
@@ -300,7 +300,7 @@ def test_entities_are_never_merged(company):
 
     refused = company.restore(*WHOLE)
     assert (refused.code, company.has_role()) == (1, False)
-    assert "without being disabled: another entity has this name" in refused.err
+    assert "without being disabled: another entity already has this name" in refused.err
     lookup = {"alias_name": "mallory", "alias_mount_accessor": company.accessor()}
     new = company.ask("PUT", "identity/lookup/entity", lookup)["id"]
     assert new != ids["mallory"]

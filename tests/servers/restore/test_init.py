@@ -183,7 +183,7 @@ def test_a_key_that_is_typed_twice_is_asked_for_again(lost, new, tmp_path):
             person.expect(f"Unseal key {number} of 3")
             person.type(f"{lost.keys[key]}\n")
         person.expect("the given keys open the backup")
-    assert "That key was given already" in person.screen
+    assert "That key was already entered" in person.screen
 
 
 def test_without_a_login_a_plain_restore_points_to_init(site, lost):

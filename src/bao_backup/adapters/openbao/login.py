@@ -62,7 +62,9 @@ def read_token(server: ServerAccess) -> LoginToken:
     if value[0] in "'\"" or (separator and name.strip().isidentifier()):
         raise _not_one_token(server, "the value contains quotes, or a name before the token")
     if not value.isascii() or not value.isprintable() or " " in value:
-        raise _not_one_token(server, "it is more than one word of plain ASCII")
+        raise _not_one_token(
+            server, "the value contains white space or characters other than printable ASCII"
+        )
     return LoginToken(value, revocable=False)
 
 
@@ -94,16 +96,16 @@ def _ask_helper(server: ServerAccess) -> str:
         why = (error.strerror or "the token helper could not be started").lower()
         raise LoginError(doing, why, hint=f"correct {server.login_source}") from error
     if done.returncode:
-        raise LoginError(doing, f"it failed with the exit code {done.returncode}", hint=_LOG_IN)
+        raise LoginError(doing, f"the token helper failed with exit code {done.returncode}", hint=_LOG_IN)
     value = done.stdout.decode(errors="replace").strip()
     if not value:
-        raise LoginError(doing, "it printed nothing", hint=_LOG_IN)
+        raise LoginError(doing, "the token helper printed nothing", hint=_LOG_IN)
     return value
 
 
 def _not_one_token(server: ServerAccess, why: str) -> LoginError:
     place = server.token_helper or server.token_variable or server.auth.file
-    only = "let it print only the token" if server.token_helper else "store only the token there"
+    only = "make the helper print only the token" if server.token_helper else "store only the token there"
     hint = f"{only}, or {_correct(server)}"
     return LoginError(f"read the token from {place}", why, hint=hint)
 

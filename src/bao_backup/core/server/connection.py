@@ -23,7 +23,7 @@ PATH_PREFIX = r"(/[-A-Za-z0-9._~%+:=/]*)?"
 #: The variable in which `browse` names its server again, so that scripts and our commands can recognise it.
 BROWSING = "BAO_BACKUP_BROWSING"
 _UNIX = "unix://"
-_EXPECTED = "it is not a URL like https://host:8200 or unix:///run/openbao.sock"
+_EXPECTED = "expected a URL like https://host:8200 or unix:///run/openbao.sock"
 #: The keys of a Secret of the type kubernetes.io/tls.
 CERTIFICATE_KEY = "tls.crt"
 PRIVATE_KEY = "tls.key"

@@ -94,7 +94,7 @@ class GivenShares:
                 share = ask_share(f"Unseal key {number} of {last}{of}", self._stop)
                 # If files have enough keys, a repeated one does no harm, and the person may have no other.
                 if first <= threshold and share in (*(self._read or ()), *typed):
-                    print_message("That key was given already. Enter another one.")
+                    print_message("That key was already entered. Enter another one.")
                 else:
                     typed.append(share)
         return typed

@@ -170,7 +170,7 @@ def test_no_secret_is_told(site: RestoreWorld) -> None:
         ("--latest --key x", "--key and --latest are given"),
         ("--before 36h --from x", "--before and --from are given"),
         ("--before noon", "read the time 'noon'"),
-        ("--latest --to prod", "it is not a URL like https://host:8200"),
+        ("--latest --to prod", "expected a URL like https://host:8200"),
         ("--latest --credentials x", "--credentials needs --target"),
         ("--from x --target file:///tmp", "--from and --target both name a backup"),
     ],
