@@ -21,7 +21,7 @@ from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
 from bao_backup.executor.selected import SelectedBackups
 from bao_backup.executor.tasks import drill
-from bao_backup.flows.backup.discard import discard, find_body, refuse_if_held
+from bao_backup.flows.backup.discard import discard, find_body, refuse_if_held, refuse_if_last_good
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
 from bao_backup.flows.catalog.damage import WRONG_BYTES, damage_inside
 from bao_backup.flows.catalog.read import read_small
@@ -72,10 +72,12 @@ def discard_backup(
     """
     store, backup, signing_key = selected.store, selected.find(name), selected.signing_key
     key, receipt = backup.key, find_receipt(store, backup.key)
-    refuse_if_held(backup, selected.backups(), receipt, context.clock.now())
+    backups = selected.backups()
+    refuse_if_held(backup, backups, receipt, context.clock.now())
     body = find_body(store, key)
     fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
     if body is not None and backup.kind in _NEVER_PRUNED:
+        refuse_if_last_good(backup, backups)
         cause = DiscardCause(NOT_NEEDED, _NEVER_PRUNED[backup.kind])
     else:
         if body is not None:

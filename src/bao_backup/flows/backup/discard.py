@@ -60,6 +60,13 @@ def refuse_if_held(
         )
 
 
+def refuse_if_last_good(backup: StoredBackup, backups: Sequence[StoredBackup]) -> None:
+    """Raise ConfigurationError if the backup is good, and the target has no other good one."""
+    if backup.good and not any(other.good and other.key != backup.key for other in backups):
+        why = "this is the last good backup in the target"
+        raise ConfigurationError(f"discard {backup.key}", why, hint="make a new backup first")
+
+
 def find_body(store: Store, key: str) -> Stored | None:
     """The backup's object. None if it is gone. Raises StorageError."""
     try:

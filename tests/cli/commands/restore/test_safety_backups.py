@@ -16,6 +16,18 @@ def test_discard_deletes_a_safety_backup_and_no_other(site):
     assert (trace["backup"], trace["reason"]) == (safety, "the restore was right")
 
 
+def test_a_safety_backup_that_is_the_last_good_one_stays(site):
+    """Until the cluster has been backed up again."""
+    assert site.command("restore", "latest", "--yes").code == 0
+    (safety,) = site.safety_keys()
+    (site.world.target / site.key).unlink()
+    refused = site.command("discard", safety, "--yes")
+    assert (refused.code, site.safety_keys()) == (1, [safety])
+    assert "the last good backup" in refused.complaint
+    assert site.command("backup").code == 0
+    assert (site.command("discard", safety, "--yes").code, site.safety_keys()) == (0, [])
+
+
 def test_that_of_a_trial_restore_is_not_taken_for_the_clusters_data(site):
     """It is in the cluster's folder, but neither `latest` nor the next backup's predecessor."""
     with DevelopmentServer(DevelopmentCluster()) as other:
