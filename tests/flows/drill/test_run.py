@@ -242,6 +242,7 @@ def test_a_failure_that_does_not_repeat_is_a_warning() -> None:
     assert result.level is DrillLevel.ANSWERED
     assert result.warnings == ("the first attempt failed, but the second succeeded: it answers 500",)
     assert [step.name for step in result.steps].count("load the backup") == 1
+    assert result.steps[0].name == "read and prove the backup"  # a value in the JSON
 
 
 def test_only_a_pass_with_keys_takes_back_a_failed_drill() -> None:

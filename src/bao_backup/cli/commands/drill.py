@@ -12,7 +12,7 @@ from bao_backup.cli.selection.drill import DrillOptions, drill_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshot
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
-from bao_backup.core.drill.result import DrillResult
+from bao_backup.core.drill.result import DrillResult, step_label
 from bao_backup.core.text import size_in_words
 from bao_backup.executor.tasks.frame import run_task
 from bao_backup.executor.tasks.table import DRILL
@@ -93,7 +93,7 @@ def _print(result: DrillResult) -> None:
             ("mounts", f"{result.mounts_answered} of {result.mounts} responded" if result.mounts else ""),
             ("canaries", ", ".join(result.canaries)),
             *(("not checked", each) for each in result.not_checked),
-            *((f"{step.seconds:.1f} s", step.name) for step in result.steps),
+            *((f"{step.seconds:.1f} s", step_label(step.name)) for step in result.steps),
             ("recovery time", f"{result.recovery_seconds:.1f} s"),
         )
     )

@@ -6,6 +6,9 @@ from enum import StrEnum
 
 from bao_backup.core.values import Value
 
+#: The name of the first step. Programs know it from the JSON, so people get another one by `step_label`.
+READ_STEP = "read and prove the backup"
+
 
 class DrillLevel(StrEnum):
     """How far a drill came. Each level includes those before it."""
@@ -25,6 +28,11 @@ class DrillStep(Value, frozen=True, kw_only=True, omit_defaults=False):
     seconds: float
     #: Whether a real restore needs this step, too: then it counts for the recovery time.
     recovery: bool = True
+
+
+def step_label(name: str) -> str:
+    """The name of a step, as progress and the summary show it."""
+    return "read and verify the backup" if name == READ_STEP else name
 
 
 class DrillResult(Value, frozen=True, kw_only=True, omit_defaults=False):

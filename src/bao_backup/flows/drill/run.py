@@ -13,7 +13,7 @@ from bao_backup import __version__
 from bao_backup.core.catalog.evidence import DrilledBackup
 from bao_backup.core.documents.upkeep import Canary
 from bao_backup.core.drill.canary import LocatedCanary
-from bao_backup.core.drill.result import DrillLevel, DrillResult, DrillStep
+from bao_backup.core.drill.result import READ_STEP, DrillLevel, DrillResult, DrillStep, step_label
 from bao_backup.core.drill.server_choice import Release, is_peer, release_of
 from bao_backup.core.drill.survey import Survey
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
@@ -66,7 +66,7 @@ class Drill:
 
     def without_keys(self) -> DrillResult:
         """Prove that a server loads the backup. Raises the errors of `with_keys`."""
-        with self._step("read and verify the backup"):
+        with self._step(READ_STEP):
             contents = read_contents(self._source)
         self._judge(contents, lambda server: self._load(server, read_chunks(self._source), contents.size))
         return replace(
@@ -79,7 +79,7 @@ class Drill:
         Raises ArchiveError and the errors of opening a backup, those of `core.errors.drill`, StorageError
         and InterruptedRunError.
         """
-        with self._step("read and verify the backup"):
+        with self._step(READ_STEP):
             prepared = prepare_copy(self._source, keys)
         survey = prepared.survey
         located = [_locate(canary, survey, self._source.stored.key) for canary in canaries]
@@ -231,7 +231,7 @@ class Drill:
     def _step(self, name: str, *, recovery: bool = True, waits: bool = False) -> Iterator[None]:
         """Report and time a step. `recovery`: whether a real restore needs it. `waits`: for the server."""
         clock, reporter = self._context.clock, self._context.reporter
-        reporter.report(name)
+        reporter.report(step_label(name))
         if waits:
             reporter.waiting(_SERVER)
         begun = clock.monotonic()
