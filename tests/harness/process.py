@@ -57,14 +57,16 @@ def wait_until(
     what: str, probe: Callable[[], bool], *, seconds: float, every: float = 0.05, log: Path | None = None
 ) -> None:
     """Call `probe` until it returns true; raises HarnessError with the end of the log at the limit."""
-    asked = time.monotonic()
+    begun = asked = time.monotonic()
     deadline = asked + seconds * SLOWER
     while not probe():
         now = time.monotonic()
         if now > deadline:
             raise HarnessError(f"{what}: not within {seconds * SLOWER:g} s{tail(log)}")
+        # Long waits ask less often. A shorter `every` is there to catch a moment, and stays.
+        pause = max(every, min((now - begun) / 10, 4 * every)) if every >= 0.1 else every
         # A costly probe must not take the CPU from what it waits for.
-        time.sleep(min(max(every, 2 * (now - asked)), 10 * every))
+        time.sleep(min(max(pause, 2 * (now - asked)), 10 * every))
         asked = time.monotonic()
 
 

@@ -13,7 +13,7 @@ from typing import Any
 import yaml
 from tests.cluster.node.site import NodeSite
 from tests.cluster.operator.site import CLUSTERS, RESTORES
-from tests.harness.kubernetes import account_logins
+from tests.harness.kubernetes import account_logins, jobs
 from tests.harness.process import complete_lines
 from tests.servers.policies.site import paste
 
@@ -149,7 +149,8 @@ class RestoreSite:
 
     def log(self, name: str) -> str:
         """The log of a restore's Job, with times."""
-        return self.plane.kubectl("logs", f"job/restore-{name}", "-n", self.namespace, "--timestamps")
+        (pod,) = jobs.pods(self.plane, f"restore-{name}", self.namespace)
+        return self.plane.log(pod["metadata"]["name"], self.namespace, timestamps=True)
 
 
 def _phase(restore: Json) -> str:

@@ -78,7 +78,7 @@ class NodeSite:
         for pod in self.plane.pods(self.namespace):
             name = pod["metadata"]["name"]
             if any("terminated" in each["state"] for each in pod["status"].get("containerStatuses", ())):
-                self.witness.saw(f"log of {name}", self.plane.kubectl("logs", name, "-n", self.namespace))
+                self.witness.saw(f"log of {name}", self.plane.log(name, self.namespace))
         for key in self.minio.root.keys_in(self.bucket):
             if key.endswith(".json"):
                 self.witness.saw(key, self.minio.root.get(self.bucket, key))

@@ -82,7 +82,7 @@ def test_the_new_pod_ends_unsealed(plane: ControlPlane, tmp_path: Path, seal: st
     def listens() -> bool:
         pod = plane.find("pod", "openbao-0", namespace)
         running = pod is not None and pod["status"].get("phase") == "Running"
-        return running and "server started" in plane.kubectl("logs", "-n", namespace, "openbao-0")
+        return running and "server started" in plane.log("openbao-0", namespace)
 
     def bao(*arguments: str) -> dict:
         return json.loads(plane.kubectl("exec", "-n", namespace, "openbao-0", "--", "bao", *arguments))

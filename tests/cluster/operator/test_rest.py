@@ -86,8 +86,9 @@ def test_hundreds_at_once(sites: Sites) -> None:
         slots = list(threads.map(lambda each: each[0].let_a_slot_be_due(each[1]), due))
         list(threads.map(lambda each: each[0].add(each[1], trigger="please"), asked))
     with site.managed() as operator:
-        site.until("all backups", lambda: succeeded(places) == CLUSTERS, seconds=300, every=1)
-        site.until("all to be counted", lambda: counted(operator) >= CLUSTERS, every=1)
+        # The metrics first: listing all clusters every second would keep the API server busy.
+        site.until("all to be counted", lambda: counted(operator) >= CLUSTERS, seconds=300, every=1)
+        site.until("all backups", lambda: succeeded(places) == CLUSTERS, every=1)
         assert_silence(site, site.until_at_rest(quiet=1), REST / 3)
         assert counted(operator) == CLUSTERS
     jobs = defaultdict(list)

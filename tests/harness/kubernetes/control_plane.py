@@ -251,11 +251,16 @@ class ControlPlane(Running):
 
     def get(self, kind: str, name: str, namespace: str = "default") -> dict[str, Any]:
         """An object; raises HarnessError if there is none."""
-        found: dict[str, Any] = json.loads(self.kubectl("get", kind, name, "-n", namespace, "-o", "json"))
+        found = self.find(kind, name, namespace)
+        if found is None:
+            raise HarnessError(f"{kind} {namespace}/{name}: not found")
         return found
 
     def find(self, kind: str, name: str, namespace: str = "default") -> dict[str, Any] | None:
         """An object; None if there is none."""
+        if kind in _POLLED:
+            answer = self.request("GET", f"{_POLLED[kind]}/namespaces/{namespace}/{kind}s/{name}")
+            return None if answer.status == 404 else json.loads(_body_of(answer, f"get {kind} {name}"))
         output = self.kubectl("get", kind, name, "-n", namespace, "-o", "json", "--ignore-not-found")
         return json.loads(output) if output else None
 
@@ -270,6 +275,11 @@ class ControlPlane(Running):
         answer = self.request("GET", f"/api/v1/namespaces/{namespace}/pods?labelSelector={quote(labels)}")
         items: list[dict[str, Any]] = answer.json()["items"]
         return items
+
+    def log(self, pod: str, namespace: str, *, timestamps: bool = False) -> str:
+        """The log of a pod with one container, without the start of kubectl."""
+        path = f"/api/v1/namespaces/{namespace}/pods/{pod}/log?timestamps={json.dumps(timestamps)}"
+        return _body_of(self.request("GET", path), f"the log of {pod}")
 
     def delete(self, kind: str, name: str, namespace: str = "default") -> None:
         """Delete an object and wait until it is gone; a missing one is not an error."""
@@ -336,6 +346,20 @@ class ControlPlane(Running):
         ]
 
 
+def _body_of(answer: client.Answer, what: str) -> str:
+    text = answer.body.decode(errors="replace")
+    if answer.status != 200:
+        raise HarnessError(f"{what}: {answer.status} {text[:500]}")
+    return text
+
+
+#: The kinds that tests wait for, and their APIs. Each start of kubectl costs 0.1 s of CPU time.
+_POLLED = {
+    "configmap": "/api/v1",
+    "pod": "/api/v1",
+    "deployment": "/apis/apps/v1",
+    "lease": "/apis/coordination.k8s.io/v1",
+}
 #: Who checks a token (Vault, MinIO) has no account here.
 _READ_BY_ANYONE = {
     "apiVersion": "rbac.authorization.k8s.io/v1",
