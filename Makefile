@@ -25,7 +25,8 @@ INSTALLED := $(VENV)/.installed
 USABLE := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
 PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
   $$each -c '$(USABLE)' 2>/dev/null && echo $$each && exit; done; echo python3)
-SIDE_BY_SIDE = $(MAKE) --no-print-directory -j3 --output-sync=target
+SIDE_BY_SIDE = $(MAKE) --no-print-directory -j4 --output-sync=target
+PYTEST := $(BIN)/pytest -q --durations=20
 # The tests on a control plane whose pods are played by a stand-in.
 WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
   $(addprefix tests/cluster/existing_operator/,test_documents.py test_later_releases.py test_moving.py)
@@ -33,22 +34,26 @@ WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/rest
 # Where somebody sets it, Python compiles every module anew at each start, and tests start thousands of programs.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test test-fast test-servers test-store test-cluster test-operator test-node check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
+.PHONY: demo test collect test-fast test-servers test-store test-cluster test-operator test-node check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
 
-# Two stages: tests with servers must not wait for a compiler.
+# All four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
 test: $(INSTALLED)
-	@$(SIDE_BY_SIDE) lint servers test-fast
-	@$(SIDE_BY_SIDE) test-servers test-operator test-node
+	@$(SIDE_BY_SIDE) lint collect
+	@$(SIDE_BY_SIDE) test-fast test-servers test-operator test-node
+
+# Compiles the tests and the source once. Otherwise each of nine processes would.
+collect: $(INSTALLED)
+	@$(BIN)/pytest -qqq --collect-only
 
 test-fast: $(INSTALLED)
-	$(BIN)/pytest -q -m "not servers" -n 3 --dist worksteal
+	$(PYTEST) -m "not servers" -n 3 --dist worksteal
 
 # More processes than cores, since these mostly wait. Each starts servers of its own, so a file stays in one.
 test-servers: servers
-	$(BIN)/pytest -q -m servers --ignore tests/cluster -n 4 --dist loadfile --no-loadscope-reorder
+	$(PYTEST) -m servers --ignore tests/cluster -n 4 --dist loadfile --no-loadscope-reorder
 
 test-store: $(INSTALLED)
 	$(BIN)/pytest -q tests/contracts/storage --store="$$STORE"
@@ -56,10 +61,10 @@ test-store: $(INSTALLED)
 test-cluster: test-operator test-node
 
 test-operator: servers
-	$(BIN)/pytest -q -m servers $(WITHOUT_NODE)
+	$(PYTEST) -m servers $(WITHOUT_NODE)
 
 test-node: servers
-	$(BIN)/pytest -q -m servers tests/cluster $(addprefix --ignore ,$(WITHOUT_NODE))
+	$(PYTEST) -m servers tests/cluster $(addprefix --ignore ,$(WITHOUT_NODE))
 
 check: lint
 	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --faster-than 0.05
