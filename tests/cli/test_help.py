@@ -63,7 +63,6 @@ def test_a_dev_server_without_its_certificate_says_so(command: Command, options:
         ("inspect", "missing argument 'FILE|BACKUP'"),
         ("verify", "one of a backup, --all and --unproven is required"),
         ("verify latest --all", "one of a backup, --all and --unproven is required"),
-        ("serve", "missing option '--config'"),
         ("serve --config x --max-runs 0", "expected a whole number from 1 to 1000, got 0"),
         ("check --wait 1h", "expected a duration from 0s to 10m, got 3600s"),
         ("trigger", "missing argument '[NAMESPACE/]NAME'"),

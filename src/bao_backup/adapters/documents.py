@@ -132,6 +132,7 @@ def read_documents(path: Path) -> list[Document]:
     except yaml.YAMLError as error:
         marks = (getattr(error, name, None) for name in ("context_mark", "problem_mark"))
         hint = _advice(text, *(mark.line for mark in marks if mark))
+        hint = hint or "check the indentation and the quotes of that line, and of the one before it"
         raise ConfigurationError(doing, f"invalid YAML: {_where(error)}", hint=hint) from error
     except (ValueError, KeyError):  # as for "0x_" or "!!bool maybe"; the cause would quote the value
         raise ConfigurationError(

@@ -6,6 +6,7 @@ import re
 
 import click
 
+from bao_backup.cli.habits import explain_habit
 from bao_backup.cli.unquoted import usage_message
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -19,7 +20,9 @@ def usage_error(error: click.ClickException) -> ConfigurationError:
     context = _context_of(error)
     command = context.command_path if context else _PROGRAM
     why, hint = one_line(usage_message(error)), f"see {command} --help"
-    if suggestion := _SUGGESTION.search(why):
+    if habit := explain_habit(error):
+        why, hint = habit
+    elif suggestion := _SUGGESTION.search(why):
         why, hint = why[: suggestion.start()], f"{_lowered(suggestion[1])} See {command} --help"
     return ConfigurationError(f"run {command}", _lowered(why.rstrip(".")), hint=hint)
 
@@ -28,6 +31,8 @@ def format_usage_error(error: click.ClickException) -> str:
     """The mistake for a terminal. Unlike click's own text, it repeats no word that may be a secret."""
     context = _context_of(error)
     mistake = f"Error: {one_line(usage_message(error))}"
+    if habit := explain_habit(error):
+        mistake = f"Error: {habit[0]}\nHint:  {habit[1]}"
     if context is None:
         return mistake
     return f"{context.get_usage()}\nTry '{context.command_path} -h' for help.\n\n{mistake}"

@@ -64,7 +64,7 @@ def test_a_wrong_token(command: Command, world: World, server: DevelopmentServer
     (login,) = (line["words"] for line in answer.json["lines"] if line["name"] == "login")
     assert "accepts" not in login  # a token is not asked about until it is used
     assert "hvs.nobody" not in answer.out + answer.err
-    assert answer.err.splitlines()[-1].startswith("to fix snapshot: the token has expired")
+    assert answer.err.splitlines()[-1].startswith("to fix snapshot: replace the token, which may be expired")
 
 
 def test_no_secret(command: Command, world: World, server: DevelopmentServer) -> None:

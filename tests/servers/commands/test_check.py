@@ -225,7 +225,7 @@ def no_lock(world: World) -> dict[str, Any]:
 
 #: What is wrong -> the lines that fail, the exit code, a piece of the first one's remedy.
 WRONG: Mapping[str, tuple[Callable[[World], dict[str, Any]], set[str], int, str]] = {
-    "token": (wrong_token, {"snapshot"}, 2, "the token has expired"),
+    "token": (wrong_token, {"snapshot"}, 2, "replace the token, which may be expired"),
     "policy": (no_snapshot, {"snapshot"}, 4, 'path "sys/storage/raft/snapshot"'),
     "secret id": (wrong_secret_id, {"login"}, 2, ""),
     "address": (wrong_address, {"leader"}, 3, "the addresses are correct"),

@@ -65,8 +65,8 @@ def open_notifier(
     doing = f"read the receiver {receiver.name}"
     if not (_URL.fullmatch(receiver.url) and receiver.url.isprintable()):
         why, hint = (
-            "expected one URL without spaces",
-            "use the form NAME=URL; to read receivers from a file, use --notify-file",
+            "expected one URL without spaces, such as https://HOST/PATH",
+            "give URL or NAME=URL, with the URL's scheme; to read receivers from a file, use --notify-file",
         )
         raise ConfigurationError(doing, why, hint=hint)
     url, wanted, summary = receiver.url.partition("#summary=")

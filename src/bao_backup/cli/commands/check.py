@@ -22,6 +22,7 @@ from bao_backup.cli.selection.waiting import Seconds
 from bao_backup.core.check.report import CheckReport, LineState
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.notify.receivers import SECRET
 from bao_backup.core.run.environment import VARIABLE
 from bao_backup.core.values import Value
 from bao_backup.executor.tasks.frame import run_task
@@ -201,9 +202,10 @@ def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: 
     if kinds:
         print_message(f"notifications go to: {', '.join(kinds)}")
     else:
-        print_message(
-            "warning: nobody is notified when backups fail; pass --notify or --notify-file to set a receiver"
-        )
+        remedy = "pass --notify or --notify-file to backup or serve"
+        if secrets:
+            remedy += f", or save a URL for serve in a file in {Path(secrets, SECRET)}"
+        print_message(f"warning: nobody is notified when backups fail; {remedy}")
 
 
 def _show(report: CheckReport, output: str) -> None:

@@ -14,7 +14,7 @@ from bao_backup.adapters.local.database import DATABASE
 from bao_backup.adapters.local.published import publish_options
 from bao_backup.adapters.notify.ledger_file import LedgerFile
 from bao_backup.cli.remedies import RemedyCompleter, path_options
-from bao_backup.cli.selection.cluster import secrets_beside, secrets_option
+from bao_backup.cli.selection.cluster import missing_configuration, secrets_beside, secrets_option
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
 from bao_backup.cli.selection.waiting import Seconds
@@ -40,8 +40,7 @@ waits for running backups. A second SIGTERM aborts them.
     "-c",
     type=click.Path(path_type=Path),
     envvar="BAO_BACKUP_CONFIG",
-    required=True,
-    help="Configuration file or folder. It holds OpenBaoCluster documents.",
+    help="Configuration file or folder. It holds OpenBaoCluster documents. Required.",
 )
 @secrets_option
 @state_option()
@@ -79,7 +78,7 @@ waits for running backups. A second SIGTERM aborts them.
 @notify_options
 def serve_command(  # noqa: PLR0913 - one for each option
     *,
-    config: Path,
+    config: Path | None,
     secrets: Path | None,
     state: Path,
     listen: str,
@@ -91,6 +90,8 @@ def serve_command(  # noqa: PLR0913 - one for each option
     notify: NotifyOptions,
 ) -> None:
     """Run scheduled backups on this machine, without Kubernetes."""
+    if config is None:
+        raise missing_configuration()
     log = LineLog(log_format, verbose=verbose)
     secrets_folder = secrets_beside(config, secrets)
     if warning := check_folders(config=config, secrets=Path(secrets_folder), state=state):

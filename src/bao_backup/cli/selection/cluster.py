@@ -229,9 +229,14 @@ def load_settings(config: Path | None, cluster: str | None, secrets: Path | None
             f"find the cluster {cluster}", "--cluster needs --config", hint=_how_to_select()
         )
     if not any(os.environ.get(name) for name in _SIGNS_OF_A_JOB):
-        why = "--config is missing, and BAO_BACKUP_CONFIG is not set"
-        raise ConfigurationError("find the configuration", why, hint=_how_to_select())
+        raise missing_configuration()
     return from_environment(os.environ)
+
+
+def missing_configuration() -> ConfigurationError:
+    """The error for a command that needs a configuration, and was given none."""
+    why = "--config is missing, and BAO_BACKUP_CONFIG is not set"
+    return ConfigurationError("find the configuration", why, hint=_how_to_select())
 
 
 def _how_to_select() -> str:

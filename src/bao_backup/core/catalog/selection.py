@@ -27,6 +27,7 @@ EXPECTED_FUTURE = EXPECTED_TIME.replace("how long ago", "how long from now")
 _TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII)
 #: A time as it stands in a backup's key. For Python and RE2.
 KEY_TIME = r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$"
+_TIME_HINT = "write the time in one of these forms"
 _DATE = re.compile(r"\d{4}-\d{2}-\d{2}", re.ASCII)
 # An age as tables print it: "2d 3h ago".
 _AGE = re.compile(r"[0-9.]+[a-z]+(?: [0-9]+[a-z]+)?(?: ago)?")
@@ -66,7 +67,7 @@ def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datet
             return now - ago
     except (ValueError, OverflowError, ConfigurationError):
         pass
-    raise ConfigurationError(f"read the time {text[:_LONGEST_TEXT]!r}", EXPECTED_TIME)
+    raise ConfigurationError(f"read the time {text[:_LONGEST_TEXT]!r}", EXPECTED_TIME, hint=_TIME_HINT)
 
 
 def parse_future(text: str, now: datetime) -> datetime:
@@ -82,9 +83,11 @@ def parse_future(text: str, now: datetime) -> datetime:
         try:
             end = parse_moment(text, now, end_of_day=True).replace(microsecond=0)
         except ConfigurationError:
-            raise ConfigurationError(doing, EXPECTED_FUTURE) from None
+            raise ConfigurationError(doing, EXPECTED_FUTURE, hint=_TIME_HINT) from None
     if end <= now:
-        raise ConfigurationError(doing, "expected a time in the future")
+        raise ConfigurationError(
+            doing, "expected a time in the future", hint="give a later time, or a duration such as 90d"
+        )
     return end
 
 

@@ -53,7 +53,8 @@ def parse_target_url(text: str) -> Target:
         raise ConfigurationError(DOING, "the URL contains a user name or password", hint=hint)
     provider = _PROVIDERS.get(parts.scheme)
     if provider is None or not text[len(parts.scheme) :].startswith("://"):
-        raise _wrong(f"the URL must begin with one of {', '.join(f'{scheme}://' for scheme in _PROVIDERS)}")
+        why = f"the URL must begin with one of {', '.join(f'{scheme}://' for scheme in _PROVIDERS)}"
+        raise ConfigurationError(DOING, why, hint=_scheme_hint(text))
     if parts.fragment:
         raise _wrong("the URL has a fragment (#); write a # in a prefix as %23")
     path = _unescaped(parts.path)
@@ -143,6 +144,17 @@ def _unescaped(path: str) -> str:
         return unquote(path, errors="strict")
     except UnicodeDecodeError as error:
         raise _wrong("a %-escape in the URL is not valid UTF-8") from error
+
+
+def _scheme_hint(text: str) -> str:
+    """What the user probably meant by a target without one of our schemes."""
+    if re.match(r"(s3:)?https?://|s3:[^/]", text):  # a browser's address, or restic's spelling
+        return (
+            f"{EXPECTED}; for MinIO and other S3 servers, use 's3://BUCKET/PREFIX?endpoint=https://HOST:PORT'"
+        )
+    if ":" not in text:
+        return f"if you meant a folder, check its path or create it first; otherwise {EXPECTED}"
+    return EXPECTED
 
 
 def _wrong(why: str) -> ConfigurationError:

@@ -8,6 +8,13 @@ from bao_backup.core.values import Value
 
 #: The name of the first step. Programs know it from the JSON, so people get another one by `step_label`.
 READ_STEP = "read and prove the backup"
+_STEP_LABELS = {
+    READ_STEP: "read and verify the backup",
+    "copy it with a key of the drill": "reseal a copy with a temporary key",
+    "start again, unseal, and wait for a leader": "restart, unseal, and wait for a leader",
+    "compare its records with the backup's": "compare the server's records with the backup's",
+    "ask each mount of the backup": "query each mount",
+}
 
 
 class DrillLevel(StrEnum):
@@ -32,7 +39,7 @@ class DrillStep(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 def step_label(name: str) -> str:
     """The name of a step, as progress and the summary show it."""
-    return "read and verify the backup" if name == READ_STEP else name
+    return _STEP_LABELS.get(name, name)
 
 
 class DrillResult(Value, frozen=True, kw_only=True, omit_defaults=False):

@@ -18,8 +18,8 @@ class UnknownTokenError(LoginError):
 
     reason = "TokenUnknown"
     default_hint = (
-        "the token has expired, was revoked, has no uses left, is mistyped, or is not allowed from this "
-        "address; replace it in the Secret that the document names, or run bao login"
+        "replace the token, which may be expired, revoked, used up, mistyped or bound to another address; "
+        "it is in the Secret that the document names; without a document, run bao login or set BAO_TOKEN"
     )
 
 

@@ -103,7 +103,8 @@ def parse_address(address: str) -> Endpoint:
     except ValueError as error:
         raise ConfigurationError(doing, _EXPECTED) from error
     if parts.scheme not in _DEFAULT_PORTS or not host:
-        raise ConfigurationError(doing, _EXPECTED)
+        hint = "begin the address with https://, or with http:// if the server does not use TLS"
+        raise ConfigurationError(doing, _EXPECTED, hint=None if parts.scheme in _DEFAULT_PORTS else hint)
     if "@" in parts.netloc:
         raise ConfigurationError(
             doing, "the address contains a user name; credentials belong in spec.backup.auth"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shlex
 import stat
 import threading
 from collections.abc import Iterator, Mapping, Sequence
@@ -133,7 +134,7 @@ class Disk:
                 "the folder does not exist",
                 hint=(
                     "check the path, and that its disk is mounted; create the folder only if it never held "
-                    "backups"
+                    f"backups: mkdir -p {shlex.quote(str(self.path))}"
                 ),
             ) from None
         if self._require_mount and not _is_mounted(folder):

@@ -84,7 +84,11 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
     selected = select_backups(source, key=key, others=False, stand_in=False)
     backup = selected.find(key)
     if backup.pinned_until is None:
-        raise ConfigurationError(f"unpin {backup.key}", "the backup is not pinned")
+        raise ConfigurationError(
+            f"unpin {backup.key}",
+            "the backup is not pinned",
+            hint="bao-backup list shows which backups are pinned",
+        )
     if warning := end_exemption(selected.store, selected.target.target, backup):
         print_message(f"warning: {warning}")
     if warning := release(

@@ -286,6 +286,15 @@ def _as_json(seen: ClusterView, findings: tuple[Finding, ...]) -> dict[str, Any]
     }
 
 
+def _without_remedy(finding: Finding) -> str:
+    """The finding's message without the hint at its end, if the remedy below the table repeats that hint."""
+    clauses = finding.message.split("; ")
+    for count in range(1, len(clauses)):
+        if finding.remedy.startswith("; ".join(clauses[count:])):
+            return "; ".join(clauses[:count])
+    return finding.message
+
+
 def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
     status, last = row.status, row.status.last_successful_backup
     state = state_of(status, findings, fleet.findings)
@@ -301,8 +310,8 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
         "Waiting": "for the first scheduled backup; `list` also shows manual backups",
     }.get(state, "")
-    why = [f"{each.code}: {each.message}" for each in findings]
-    if activity and not any(activity in each for each in why):
+    why = [f"{each.code}: {_without_remedy(each)}" for each in findings]
+    if activity and not any(activity in f"{each.code}: {each.message}" for each in findings):
         why.insert(0, activity)
     if pending := pending_pods(status):
         why.insert(0, f"{pending.reason}: {pending.message}")
