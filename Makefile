@@ -46,7 +46,7 @@ test: $(INSTALLED)
 
 # Compiles the tests and the source once. Otherwise each of nine processes would.
 collect: $(INSTALLED)
-	@$(BIN)/pytest -qqq --collect-only
+	@output=$$($(BIN)/pytest -qqq --collect-only) || { echo "$$output"; exit 1; }
 
 test-fast: $(INSTALLED)
 	$(PYTEST) -m "not servers" -n 3 --dist worksteal
