@@ -57,7 +57,7 @@ def lose_and_recover(
     say("a restore of the whole cluster would lose the new secret. Which backup has the others?", "bold")
     for path, how in (("apps/billing/", ("--recursive",)), (POLICY, ()), (KEY, ())):
         history = run("secrets", "history", path, *KEYS, "--quiet")
-        backup = re.search(r" vanished .* (\S+\.snap)", history)[1]
+        backup = re.search(r" vanished .* ([0-9a-f]{8})\b", history)[1]
         run("secrets", "restore", backup, path, *how, *KEYS, *server)
 
     found = {name: cluster.ask("GET", f"apps/data/billing/{name}")["data"] for name in (*SECRETS, "webhook")}

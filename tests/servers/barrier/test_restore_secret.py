@@ -40,7 +40,7 @@ def test_the_secret_gets_its_own_name_in_every_engine(
     capfd.readouterr()
     assert restore() == 0
     result = json.loads(capfd.readouterr().out)
-    assert "need lost/PATH, not lost/data/PATH" in result.pop("note")
+    assert "must use lost/PATH instead of lost/data/PATH" in result.pop("note")
     assert result == {"path": "lost/app", "server": openbao.leader().url, "existed": False}
     assert openbao.ask("LIST", "lost/")["data"]["keys"] == ["app"]
     assert openbao.ask("GET", "lost/app")["data"] == {"password": "old"}

@@ -204,7 +204,7 @@ def test_version_1_and_other_places(accident: Accident) -> None:
     again = accident.restore("two/app/", "-r", "--into", "one/copy/", "-o", "json")
     assert (again.plan["one/copy/db"], consequence in again.notes["one/copy/db"]) == ("unchanged", True)
     single = accident.restore("one/app/changed", "--into", "two/other", "--dry-run", "-o", "json")
-    assert "need two/data/PATH, not two/PATH" in json.loads(single.out)["note"]
+    assert "must use two/data/PATH instead of two/PATH" in json.loads(single.out)["note"]
 
 
 def test_namespaces_and_another_cluster(accident: Accident, cluster_of) -> None:
