@@ -189,7 +189,7 @@ def test_a_deleted_namespace_comes_back(control_plane, pods, store, terminal, ol
     )
     paste(terminal, upgrade.text)
     paste(terminal, prepare.text)
-    printed = paste(terminal, restore.text, [("Type the cluster's name", f"{NAMESPACE}/openbao")])
+    printed = paste(terminal, restore.text, [("to continue", f"{NAMESPACE}/openbao")])
     assert not_printed(restore.prints, printed) == [], printed
 
     # The first pod by the commands that the restore printed, the others by those of the page.
