@@ -10,6 +10,7 @@ import pytest
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.secret_server import select_secret_server
 from bao_backup.cli.selection.server import ServerOptions
+from bao_backup.core.errors.configuration import ConfigurationError
 
 OWN, OTHER = "https://vault.test:8200", "https://other.test:8200"
 TOKEN = Path("/run/admin-token")
@@ -23,8 +24,10 @@ TOKEN = Path("/run/admin-token")
         (f"{OWN}/", ServerOptions(), OWN, "/etc/own.crt", "BAO_TOKEN"),
         (OWN, ServerOptions(token_file=TOKEN), OWN, "/etc/own.crt", "admin-token"),
         (OTHER, ServerOptions((OWN,), token_file=TOKEN), OWN, "/etc/own.crt", "admin-token"),
-        (OTHER, ServerOptions((OTHER,)), OTHER, "/etc/own.crt", "BAO_TOKEN"),
-        (OWN, ServerOptions((OTHER,)), OTHER, "/etc/own.crt", "secrets/token/token"),
+        (OTHER, ServerOptions((OTHER,)), OTHER, "/etc/shell.crt", "BAO_TOKEN"),
+        ("", ServerOptions((OTHER,)), OTHER, "/etc/shell.crt", "BAO_TOKEN"),
+        ("", ServerOptions((OWN,)), OWN, "/etc/own.crt", "BAO_TOKEN"),
+        (OTHER, ServerOptions((OWN,)), OWN, "/etc/own.crt", "secrets/token/token"),
         (OWN, ServerOptions((OTHER,), token_file=TOKEN), OTHER, "/etc/shell.crt", "admin-token"),
     ],
 )
@@ -40,4 +43,16 @@ def test_the_token_of_the_shell_reaches_only_its_own_server(
         access = select_secret_server(ClusterSelection(config=world.config), options, "")
     assert (access.connection.addresses, access.connection.ca_file) == ((address,), ca)
     assert (access.token_variable or access.auth.file).endswith(login)
-    assert ("using the document's login" in capsys.readouterr().err) == login.startswith("secrets")
+    printed = capsys.readouterr().err
+    assert ("using the document's login" in printed) == login.startswith("secrets")
+    assert ("not BAO_ADDR" in printed) == (shell == OTHER and not options.addresses)
+
+
+def test_no_login_reaches_a_server_that_only_the_option_names(world, monkeypatch):
+    """Neither the shell's token nor the document's is meant for it."""
+    world.spec["connection"] = {"addresses": [OWN]}
+    world.configure()
+    monkeypatch.setenv("BAO_ADDR", OWN)
+    monkeypatch.setenv("BAO_TOKEN", "of-shell")
+    with click.Context(click.Command("restore")), pytest.raises(ConfigurationError, match="neither login"):
+        select_secret_server(ClusterSelection(config=world.config), ServerOptions((OTHER,)), "")

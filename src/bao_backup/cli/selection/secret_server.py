@@ -2,6 +2,7 @@
 
 A document names the server, as for `restore`. Its login is usually the backup's, which cannot write, so the
 shell's token is preferred, but only if the shell is set up for that cluster: it must reach no other server.
+Nor does the document's login reach a server that the document does not name.
 """
 
 from __future__ import annotations
@@ -27,6 +28,7 @@ _DOCUMENT_LOGIN = (
     "using the document's login; if that may only take backups, give --token-file FILE, "
     "or set BAO_ADDR to this server and run bao login"
 )
+_SHELL_IGNORED = "warning: using the document's server, not BAO_ADDR; for another server, give --to URL"
 
 
 def select_secret_server(source: ClusterSelection, options: ServerOptions, namespace: str) -> ServerAccess:
@@ -36,8 +38,13 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
     """
     if source.config is None or is_without_document(source):
         return _of_shell(options)
-    if options.addresses and options.token_file and not _is_in_document(source, source.config, options):
-        _refuse_namespace_of_shell(namespace)
+    shell = _addresses_of_shell()
+    # A shell without an address is set up for whichever server --to names.
+    is_shell_for_option = bool(options.addresses) and (not shell or _overlap(shell, options.addresses))
+    if options.addresses and not _is_in_document(source, source.config, options):
+        if not is_shell_for_option:
+            _require_token_file(options)
+            _refuse_namespace_of_shell(namespace)
         return _of_shell(options)  # the document says nothing about this server
     choice = RestoreChoice(
         to=options.addresses,
@@ -47,8 +54,10 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
         token_file=options.token_file,
     )
     access = server_of_document(source, source.config, choice)
-    if not _is_shell_for(access):
+    if not (is_shell_for_option or _overlap(shell, access.connection.addresses)):
         _refuse_namespace_of_shell(namespace)
+        if shell and not options.addresses:
+            print_message(_SHELL_IGNORED)
     elif options.token_file is None:
         with suppress(ConfigurationError):  # the shell has no token
             return select_login(access.connection, options, os.environ, Path.home())
@@ -69,11 +78,18 @@ def _is_in_document(source: ClusterSelection, config: Path, options: ServerOptio
     return False
 
 
-def _is_shell_for(access: ServerAccess) -> bool:
-    """Whether BAO_ADDR is one of these servers."""
-    with suppress(ConfigurationError):
-        return _overlap(select_connection(ServerOptions(), os.environ).addresses, access.connection.addresses)
-    return False
+def _addresses_of_shell() -> tuple[str, ...]:
+    """The address in BAO_ADDR or VAULT_ADDR, if one is set."""
+    if not any(os.environ.get(name) for name in ("BAO_ADDR", "VAULT_ADDR")):
+        return ()
+    return tuple(select_connection(ServerOptions(), os.environ).addresses)
+
+
+def _require_token_file(options: ServerOptions) -> None:
+    if options.token_file is None:
+        why = "--to names neither a server of the document nor BAO_ADDR, so neither login is meant for it"
+        hint = "give --token-file FILE, or set BAO_ADDR to this server and run bao login"
+        raise ConfigurationError("choose a login", why, hint=hint)
 
 
 def _overlap(some: Iterable[str], others: Iterable[str]) -> bool:
