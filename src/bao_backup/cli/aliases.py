@@ -121,6 +121,12 @@ def _as_restore_option(part: Part) -> Part:
     if word == "latest":
         return Part("latest", (LATEST,))
     if os.path.isfile(word):
+        from bao_backup.core.catalog.spellings import is_id
+
+        if is_id(word):
+            why = f"{word} is a file in this folder, and may also be the ID of a stored backup"
+            hint = f"give --key {word} for the stored backup, or --from {word} for the file"
+            raise ConfigurationError("choose the backup to restore", why, hint=hint)
         return Part("file", ("--from", word))
     return Part("key", ("--key", word)) if _BACKUP_NAME.fullmatch(word) else part
 

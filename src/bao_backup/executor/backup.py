@@ -17,7 +17,7 @@ from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.continuity import FORK_ADVICE
 from bao_backup.core.catalog.holdings import holdings_of
 from bao_backup.core.catalog.listing import catalogue, count_damaged
-from bao_backup.core.catalog.names import backup_key
+from bao_backup.core.catalog.names import backup_key, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, encryption_stopped, of_one_slot
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
@@ -26,6 +26,7 @@ from bao_backup.core.run.result import failed, succeeded
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.expiry import earliest_first
 from bao_backup.executor.frame import run_framed
+from bao_backup.executor.nesting import describe_nesting
 from bao_backup.executor.retention import apply_retention
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
@@ -186,13 +187,15 @@ def _finish(
     """
     clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
     warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
+    if nesting := describe_nesting(store, settings):
+        warnings += (nesting,)
     backups, fault = _list_backups(settings.prefix, store, taken)
     holdings = holdings_of(
         store.location, settings.prefix, backups, was_empty=len(backups) == 1, by_slot=True
     )
     damaged = None if fault else count_damaged(backups)
     if forked := describe_fork(store, backups):
-        name = next(backup.key for backup in backups if backup.forked).rpartition("/")[2]
+        name = short_name(next(backup.key for backup in backups if backup.forked))
         warnings += (f"{forked}; retention is on hold: {FORK_ADVICE} {name}",)
     if sharing := describe_sharing(store, of_one_slot(backups)):
         warnings += (sharing,)

@@ -11,8 +11,9 @@ from typing import NamedTuple
 
 from bao_backup import __version__
 from bao_backup.core.catalog.evidence import DiscardedBackup
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, is_encrypted
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, is_encrypted, short_name
 from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS
+from bao_backup.core.catalog.spellings import find_backups, is_id_prefix
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
 from bao_backup.core.errors.drill import DrillFailedError
@@ -71,8 +72,12 @@ def discard_backup(
         reason: the person's reason.
     """
     store, backup, signing_key = selected.store, selected.find(name), selected.signing_key
-    key, receipt = backup.key, find_receipt(store, backup.key)
+    if is_id_prefix(name) and (lookup := selected.lookup()):
+        lookup.named(name, stand_in=False)  # raises if a backup in another target has the same prefix
     backups = selected.backups()
+    # The plain and the encrypted form share an ID. If one of them is broken, that one is meant.
+    backup = next((form for form in find_backups(backups, name) if form.damaged or form.lost), backup)
+    key, receipt = backup.key, find_receipt(store, backup.key)
     refuse_if_held(backup, backups, receipt, context.clock.now())
     body = find_body(store, key)
     fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
@@ -136,6 +141,6 @@ def _fault_of(
     if marked is not None and (stays := damage_inside(source)):
         why = f"no check here confirms the damage ({stays.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
-    verify = source.command("verify", key)
+    verify = source.command("verify", short_name(key))
     hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify}'
     raise ConfigurationError(doing, "the backup is good: it passed verification", hint=hint)

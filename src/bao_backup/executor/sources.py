@@ -103,7 +103,8 @@ def locate(
         raise
     if copies is None:
         return LocatedRestore(settings, None, warnings)
-    context.reporter.report(f"the backup is in the target {copies.current.target.name}")
+    if copies.current.target.name != PRIMARY:
+        context.reporter.report(f"the backup is in the target {copies.current.target.name}")
     safety, safety_target = settings.safety, ""
     if former:
         holder = lookup.named(former.removeprefix(f"{first.prefix}/"))

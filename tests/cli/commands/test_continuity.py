@@ -27,7 +27,7 @@ def test_a_loss_that_only_the_secondary_targets_can_see(command, targets):
     with Hook() as hook:
         first, *_ = (targets.back_up("--notify", hook.address) for _ in range(3))
         assert targets.full <= targets.names("offsite") & targets.names("spare")
-        assert f"until you run bao-backup accept {first}" in targets.answer.err
+        assert f"until you run bao-backup accept {first[-13:-5]}" in targets.answer.err
         assert ("InventoryDropped", "spare") in targets.findings()
         assert command("accept", first, "-o", "json").json["targets"] == ["spare", "offsite"]
         targets.back_up("--notify", hook.address)

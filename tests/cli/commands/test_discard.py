@@ -16,7 +16,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.attestation import AttestationKind, encode_attestation
 from bao_backup.core.catalog.evidence import DamagedBackup
-from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
+from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key, short_name
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectLockedError, StorageFullError, StorageUnavailableError
@@ -37,7 +37,7 @@ def bad(command, world):
     """The key of a backup that is recorded as damaged."""
     key = world.add(0)
     flip(world.target / key, -20)
-    assert f"bao-backup discard {key.rpartition('/')[2]}" in command("verify", key).out
+    assert f"bao-backup discard {short_name(key)}" in command("verify", key).out
     return key
 
 
@@ -97,6 +97,28 @@ def test_a_mark_alone_deletes_nothing(command, world, reason, said):
     before = world.files()
     assert said in command("discard", key, "--yes").complaint
     assert world.files() == before
+
+
+def test_an_id_means_the_broken_form_of_a_backup(command, world, bad):
+    """A repair into a target with recipients leaves a good encrypted copy beside it."""
+    twin = f"{bad}.age"
+    for key in both(twin):
+        (world.target / key).write_bytes(b"-")
+    assert command("discard", short_name(bad), "--yes", "-o", "json").json["key"] == bad
+    assert both(twin) <= set(world.files())
+
+
+def test_a_prefix_must_be_unique_in_all_targets(command, world, bad):
+    """`list` shows the other backup, too, so that one may be meant."""
+    far, short = world.folder / "far", short_name(bad)
+    world.configure(
+        world.document(secondaryTargets=[{"name": "far", "target": {"provider": "file", "path": str(far)}}])
+    )
+    other = far / bad.replace(short, short[:7] + ("1" if short[7] == "0" else "0"))
+    other.parent.mkdir(parents=True)
+    other.write_bytes(b"-")
+    assert "2 backups match" in command("discard", short[:7], "--yes").complaint
+    assert bad in world.files()
 
 
 def test_damage_inside_is_confirmed_with_the_keys(command, world, tmp_path):

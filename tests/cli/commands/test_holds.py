@@ -18,6 +18,7 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.holds import RELEASE_LASTS
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.flows.catalog.holds.pins import pin_backup
@@ -232,7 +233,7 @@ def test_the_next_copy_gets_the_mark_of_a_damaged_backup(command, world, second,
     file.write_bytes(file.read_bytes()[:-1])
     answer = command("copy", "--into", (world.folder / "second").as_uri())
     assert answer.code == 6
-    assert f"bao-backup accept {keys[2].rpartition('/')[2]}" in answer.err
+    assert f"bao-backup accept {short_name(keys[2])}" in answer.err
     assert second.copy(warnings=2) == {("shrunk", keys[2])}
     assert second("prune", "--max-count", "1").code == 0
     assert (world.folder / "second" / keys[0]).exists()

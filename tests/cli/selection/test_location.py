@@ -109,6 +109,44 @@ def test_a_nested_folder_keeps_opening_with_a_warning(command, world, backup):
         assert nested.rpartition("/")[0] in answer.out
 
 
+@pytest.mark.usefixtures("server")
+def test_a_document_whose_target_is_too_deep(command, world):
+    """Its backups go on, with a warning. Readers name the folder that has the others."""
+    world.add(0)
+    world.configure(world.document(target={"provider": "file", "path": str(world.target / "default/prod")}))
+    for line in ("show latest", "restore latest --dry-run"):
+        assert "remove NAMESPACE/NAME from the end" in command(*line.split()).complaint
+    for line in ("check", "backup", "backup"):
+        answer = command(line)
+        assert (answer.code, "remove default/prod from the end" in answer.err) == (0, True)
+
+
+def test_a_missing_cluster_is_found_under_its_name(command, world):
+    """In another namespace, or below a longer prefix."""
+    world.add(0)
+    (world.target / "team/a/b").mkdir(parents=True)
+    (world.target / "team/a/b" / NAME).write_bytes(b"-")
+    for cluster, hint in (("x/prod", "did you mean --cluster default/prod?"), ("a/b", 'team" --cluster a/b')):
+        assert hint in command("list", "--target", str(world.target), "--cluster", cluster, config=None).err
+
+
+@pytest.mark.parametrize(
+    "line", ["scrub --every-days 1 --dry-run", "scrub --every-days 1", "verify --all", "list --keys"]
+)
+def test_tables_show_the_id_and_the_key(command, world, line):
+    """People match the ID with `list`, and scripts read the key."""
+    key = world.add(0)
+    assert {short_name(key), key} <= set(command(*line.split()).out.split())
+
+
+def test_a_file_does_not_pass_for_the_backup_with_its_name(command, world):
+    """A restore refuses to guess, and readers say which one they took."""
+    short = short_name(world.add(0))
+    shutil.copy(world.target / world.add(1), short)
+    assert f"give --key {short} for the stored backup" in command("restore", short, "--yes").complaint
+    assert f"reading the file ./{short}" in command("inspect", short).err
+
+
 def test_loose_snapshots_do_not_make_a_folder_a_cluster(command, world):
     """Without a receipt, the error only suggests it: `prune` could delete them."""
     key = world.add(0, proven=False)
@@ -127,10 +165,10 @@ def test_the_api_names_the_folder_with_the_backups(world):
     """It opens a target as it is given."""
     short = short_name(world.add(0))
     catalogue = api.open_catalogue(f"file://{world.target}", "default/prod")
-    assert short in catalogue.find(short[:2]).key
+    assert catalogue.find(short[:2]).id == short
     with pytest.raises(api.BaoBackupError) as raised:
         api.open_catalogue(catalogue.location, "default/prod").find()
-    assert f"there are backups in {catalogue.location}:" in raised.value.hint
+    assert f"there are backups directly in {catalogue.location}:" in raised.value.hint
     with pytest.raises(api.BaoBackupError, match="the folder of the cluster default/prod"):
         api.open_catalogue(catalogue.location, "default/prod").back_up(api.Server(("http://127.0.0.1:1",)))
 
@@ -157,6 +195,7 @@ def test_verify_takes_a_file(command, world):
     assert command("verify", "vault.snap", "-o", "json", config=None).json[0]["verdict"] == "Proven"
     assert (command("verify", f"./{name}").code, world.files()) == (6, before)
     assert command("verify", name).code == 0
+    assert "warning" not in command("verify", f"{world.target}/{key}").err
     assert "the file does not exist" in command("verify", "gone.snap", config=None).complaint
 
 

@@ -79,7 +79,7 @@ def test_one_of_several_is_named(command: Command, world: World, target: list[st
 @pytest.mark.parametrize(
     ("folders", "cluster", "why"),
     [
-        (["a/x"], ["--cluster", "a/y"], "find the cluster a/y in {}: there is a/x; name one of them"),
+        (["a/x"], ["--cluster", "a/y"], "find the cluster a/y in {}: there is a/x; select it with"),
         ([], ["--cluster", "a/y"], "find the cluster a/y in {}: the target has no backups of any cluster"),
         ([], [], "find a cluster in {}: the target has no backups of any cluster; check the bucket"),
         (

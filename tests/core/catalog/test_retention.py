@@ -197,11 +197,11 @@ TABLE = """
 + 900h by-hand         : the policy has no rule for the by-hand class
 
 ## What was there before a restore stays, and takes nobody's place | max_count=1 pre_upgrade.max_count=1
-+ 1h pre-restore       : the policy has no rule for the pre-restore class
++ 1h pre-restore       : the policy has no rule for the pre-restore class; only discard deletes it
 + 2h                   : newest good backup, within the newest 1
 + 3h pre-upgrade       : newest good backup, within the newest 1
 - 4h                   : not among the newest 1
-+ 900h pre-restore     : the policy has no rule for the pre-restore class
++ 900h pre-restore     : the policy has no rule for the pre-restore class; only discard deletes it
 """
 
 

@@ -47,7 +47,7 @@ def test_damage_names_the_repair_and_then_the_removal():
     damage = failure(Code.SCRUB_FAILED, NOW, "scrub", "ArchiveCorrupt", why)
     assert damage.critical
     assert message(damage).text.splitlines()[0] == "A stored backup of ns/c0 is damaged."
-    assert re.search(f"how to repair it.*bao-backup discard {NAME}$", damage.remedy)
+    assert re.search("how to repair it.*bao-backup discard 5c7ad90e$", damage.remedy)
     assert "discard" not in failure(Code.BACKUP_FAILING, NOW, "backup", "ArchiveCorrupt", why).remedy
 
 

@@ -38,4 +38,4 @@ def test_only_a_mark_that_waits_is_named(accident, tmp_path, capfd):
     (folder / attestation_key(key, AttestationKind.SHRUNK, FIRST)).write_text("{}")
     assert restore("two/app/db", "--dry-run") == ""
     for arguments in (("two/app/db",), ("sys/policies/acl/reminded",), ("two/", "-r")):
-        assert key.rpartition("/")[2] in restore(*arguments)
+        assert f"marked as shrunk: {key[-13:-5]}" in restore(*arguments)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import signal
 from collections.abc import Iterator
@@ -170,7 +171,7 @@ def test_into_a_fresh_cluster_without_any_document(
         assert forced.code == 4, forced.err
         assert "RestoreSealed" in forced.err
         assert "unseal keys from the time of the backup" in forced.err
-        assert "To undo this restore, run: bao-backup restore --key default/prod/pre-restore-" in forced.err
+        assert re.search(r"To undo this restore, run: bao-backup restore --key [0-9a-f]{8} ", forced.err)
         fresh.unseal_key, fresh.root_token = openbao.unseal_key, openbao.root_token
         fresh.unseal(fresh.nodes[0])
         fresh.wait_for_leader(60)

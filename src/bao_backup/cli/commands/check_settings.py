@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from msgspec.structs import replace
 
 from bao_backup.cli.selection.cluster import (
@@ -19,14 +21,16 @@ from bao_backup.cli.selection.target import open_target
 from bao_backup.cli.selection.without_document import cluster_of_target, find_server
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_at
 from bao_backup.core.schedule.cron import Schedule
+from bao_backup.executor.nesting import describe_nesting
 from bao_backup.executor.tasks.check import PreparedCheck, prepare_check
 from bao_backup.terminal.output import print_message
-from bao_backup.wiring import read_trusted_keys, trusted_keys_of
+from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
 
 
 def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: float) -> PreparedCheck:
@@ -42,6 +46,10 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
     settings, schedule, suspended = _configured(source)
     for warning in settings.warnings:
         print_message(f"warning: {warning}")
+    if source.config is not None:
+        with suppress(BaoBackupError):  # the check itself reports a store that cannot be opened
+            if nesting := describe_nesting(store_of(settings), settings):
+                print_message(f"warning: {nesting}")
     location = BackupLocation(
         target=settings.target, credentials=settings.credentials, prefix=settings.prefix
     )

@@ -47,7 +47,7 @@ verbose_option = click.option(
     "-v",
     is_flag=True,
     expose_value=False,
-    help="Print the cause and the details of an error.",
+    help="Print more detail, and the cause of an error.",
 )
 
 secrets_option = click.option(

@@ -158,7 +158,7 @@ def check_choice(choice: RestoreChoice) -> None:
     if len(names) != 1:
         there = f"{' and '.join(names)} are given" if names else "none is given"
         why = f"exactly one of --key, --latest, --before and --from must select the backup, and {there}"
-        raise ConfigurationError(DOING, why, hint="give one of them")
+        raise ConfigurationError(DOING, why, hint="give one of them, or only an ID, a file or latest")
     for address in choice.to:
         parse_address(address)
     deadline_of(choice)

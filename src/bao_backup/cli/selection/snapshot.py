@@ -17,11 +17,13 @@ from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, selected_at
 from bao_backup.core.catalog.attestation import AttestationKind, Predicate
+from bao_backup.core.catalog.spellings import is_id
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.executor.statements import attest_beside
 from bao_backup.flows.barrier.unseal import Unsealed
+from bao_backup.flows.catalog.find import LATEST
 from bao_backup.flows.catalog.read import Readable
 from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
 from bao_backup.flows.catalog.source import SnapshotSource, find_object, open_source
@@ -178,6 +180,8 @@ def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
 def _find_file(what: str, source: ClusterSelection, identities: tuple[object, ...]) -> NamedSnapshot | None:
     """The file `what`, or None. Raises ConfigurationError if there is no store to look in, either."""
     if os.path.isfile(what):
+        if has_store(source) and (is_id(what) or what == LATEST):
+            print_message(f"warning: reading the file ./{what}, not a stored backup; for that, give its key")
         file = SnapshotFile(Path(what))
         return NamedSnapshot(file, file.head(str(Path(what))), None, identities)
     require_store(what, source)

@@ -307,7 +307,7 @@ def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
     if not listed:
         doing = f"find the cluster {selected.namespace}/{name} in {target.location}"
         try:
-            why, hint = _what_is_there(target, target.clusters())
+            why, hint = _instead_of(target, target.clusters(), name)
         except StorageDeniedError:
             why = "the cluster has no backups, and the credentials lack permission to list other clusters"
             hint = "check the cluster's name and the prefix"
@@ -336,12 +336,25 @@ def _here(target: OpenTarget, found: Sequence[ClusterBackups]) -> list[ClusterBa
     return [each for each in found if each.path_prefix == target.path_prefix]
 
 
+def _instead_of(target: OpenTarget, found: Sequence[ClusterBackups], name: str) -> tuple[str, str]:
+    """Explain a missing cluster. One with the same name, in any namespace or prefix, is the likely one."""
+    namesakes = [cluster for cluster in found if cluster.cluster == name.lower()]
+    if len(namesakes) != 1:
+        return _what_is_there(target, found)
+    other = f"{namesakes[0].namespace}/{namesakes[0].cluster}"
+    if places := elsewhere(target, namesakes):
+        why = f"the backups of {other} are below a longer prefix"
+        return why, f"give --target {places[0]} --cluster {other}"
+    return _what_is_there(target, found)[0], f"did you mean --cluster {other}?"
+
+
 def _what_is_there(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple[str, str]:
     """Explain why no cluster was selected, and the next step."""
     names = [f"{each.namespace}/{each.cluster}" for each in _here(target, found)]
     if names:
-        there = "there is" if len(names) == 1 else "there are"
-        return f"{there} {_some(names)}", "name one of them with --cluster"
+        if len(names) == 1:
+            return f"there is {names[0]}", f"select it with --cluster {names[0]}"
+        return f"there are {_some(names)}", "name one of them with --cluster"
     places = elsewhere(target, found)
     if places:
         return "the target itself has no backups", f"backups are below {_some(places)}: give that as --target"

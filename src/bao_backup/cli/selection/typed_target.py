@@ -41,6 +41,10 @@ def folder_of_url(text: str) -> str:
     return f"{path.rstrip('/').rpartition('/')[0]}{mark}{options}"
 
 
+def _is_backup_file(path: str) -> bool:
+    return bool(backup_path(path)) and os.path.isfile(path)
+
+
 def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
     """The URL of a typed target. No shell has seen it, so a folder may have quotes, `~` and variables."""
     if len(answer) > 1 and answer[0] == answer[-1] and answer[0] in "\"'":
@@ -51,7 +55,7 @@ def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
         path = unquote(escaped)
         if "#" in escaped or not re.search(r"^[.~]|\$", path):
             return answer
-    if not (path.startswith(("/", ".", "~", "$")) or os.path.isdir(path)):
+    if not (path.startswith(("/", ".", "~", "$")) or os.path.isdir(path) or _is_backup_file(path)):
         return answer
     if not os.path.isdir(path):
         expanded = _VARIABLE.sub(lambda name: environment.get(name[1] or name[2], name[0]), path)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.values import Moment, Value
 
 #: A backup is stored after its slot. Clocks differ a little. If a key's time is further ahead of the object's
@@ -98,6 +99,11 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     def marked(self) -> bool:
         """Whether it does not continue the backups before it, and waits for `accept`."""
         return self.shrunk or self.forked
+
+    @property
+    def id(self) -> str:
+        """The ID that `list` shows."""
+        return short_name(self.key)
 
     @property
     def good(self) -> bool:

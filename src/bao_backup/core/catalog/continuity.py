@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.attestation import AttestationKind
 from bao_backup.core.catalog.evidence import ForkedBackup, ForkSide, PastRestore, ShrunkBackup, UndoneBackup
-from bao_backup.core.catalog.names import backups_named_in, parse_key, plain_key
+from bao_backup.core.catalog.names import backups_named_in, parse_key, plain_key, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.snapshot.inventory_change import AreaChange, is_loss
 from bao_backup.core.text import time_in_words
@@ -100,7 +100,7 @@ def describe_restore(restore: PastRestore) -> str:
 
 def advice_on_loss(loss: str) -> str:
     """What to do about "NAME has shrunk since NAME". Earlier releases name only the first backup."""
-    shrunk, *others = backups_named_in(loss.partition(";")[0]) or ["KEY"]
+    shrunk, *others = map(short_name, backups_named_in(loss.partition(";")[0]) or ["ID"])
     accept = f"bao-backup accept {shrunk}"
     look = f"bao-backup diff {others[0]} {shrunk}" if others else f"bao-backup show {shrunk}"
     if AFTER_RESTORE in loss:

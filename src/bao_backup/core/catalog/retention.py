@@ -41,7 +41,7 @@ from bao_backup.core.catalog.backups import FOREVER, StoredBackup
 from bao_backup.core.catalog.doubts import Doubt
 from bao_backup.core.catalog.holds import describe_mark, is_held_by, marked_backups
 from bao_backup.core.catalog.listing import age_order
-from bao_backup.core.catalog.names import PRE_UPGRADE_KIND, plain_key
+from bao_backup.core.catalog.names import KINDS_BY_NAME, PRE_UPGRADE_KIND, plain_key
 from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.schedule.duration import format_duration
@@ -196,7 +196,7 @@ def _plan_class(
     doubts: Mapping[str, Doubt],
 ) -> list[RetentionDecision]:
     if policy is None:
-        return [_keep(backup, f"the policy has no rule for the {backup.kind} class") for backup in backups]
+        return [_keep(backup, _without_rule(backup)) for backup in backups]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
     sound = [b for b in backups if b.good and b.taken <= now and b.key not in doubts]
@@ -317,6 +317,11 @@ def _state(backup: StoredBackup) -> str:
     if backup.lost:
         return "lost"
     return "dated after it was stored" if backup.proven else "unproven"
+
+
+def _without_rule(backup: StoredBackup) -> str:
+    way_out = "; only discard deletes it" if backup.kind in KINDS_BY_NAME else ""
+    return f"the policy has no rule for the {backup.kind} class{way_out}"
 
 
 def _keep(backup: StoredBackup, why: str) -> RetentionDecision:

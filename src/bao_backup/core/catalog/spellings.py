@@ -25,6 +25,7 @@ from bao_backup.core.text import time_in_words
 #: The shortest start of a file name that selects a backup. A year alone ("2026") is too short.
 _MIN_NAME_PREFIX = 5
 _ID_PREFIX = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,7}}", re.IGNORECASE)
+_ID = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,8}}", re.IGNORECASE)
 #: How many candidates an error lists.
 _MAX_CANDIDATES = 10
 
@@ -32,6 +33,11 @@ _MAX_CANDIDATES = 10
 def is_id_prefix(text: str) -> bool:
     """Whether the text may be the start of an ID, and is shorter than a whole one."""
     return _ID_PREFIX.fullmatch(text) is not None
+
+
+def is_id(text: str) -> bool:
+    """Whether the text may be an ID, or the start of one."""
+    return _ID.fullmatch(text) is not None
 
 
 def backup_path(text: str) -> str:

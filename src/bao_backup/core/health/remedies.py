@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from bao_backup.core.catalog.names import backups_named_in, is_encrypted, parse_key
+from bao_backup.core.catalog.names import backups_named_in, is_encrypted, parse_key, short_name
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary import PRIMARY
 
@@ -96,10 +96,10 @@ def remedy_of_damage(
         spec: tells which targets encrypt. None: unknown.
     """
     name = backup_named_in(message)
-    discard = f"remove it: bao-backup discard {name}"
+    discard = f"remove it: bao-backup discard {short_name(name)}"
     into, sources = target or PRIMARY, [other for other in others or () if other != target]
     picked = f" --target-name {target}" if target else ""
-    ask = f"if another target has a copy, bao-backup verify {name}{picked} shows how to repair it"
+    ask = f"if another target has a copy, bao-backup verify {short_name(name)}{picked} shows how to repair it"
     if target:
         repair = f"repair it in the target {target}: bao-backup copy --into {target}"
         # The original may be bad, too, while a third target has a good copy.

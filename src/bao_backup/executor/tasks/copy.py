@@ -20,7 +20,7 @@ from bao_backup.core.catalog.copies import (
 )
 from bao_backup.core.catalog.holdings import Holdings, holdings_of
 from bao_backup.core.catalog.listing import age_order, count_damaged
-from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.names import plain_key, short_name
 from bao_backup.core.catalog.retention import sparing
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, encryption_stopped, newest_good
@@ -466,7 +466,7 @@ def _describe_own_holds(
     own = next((copy for copy in copies if copy.marked and plain_key(copy.key) not in known), None)
     if own is not None:
         what = describe_fork(second.store, [own]) or describe_loss(second.store, [own])
-        command = f"bao-backup accept {own.key.rpartition('/')[2]}"
+        command = f"bao-backup accept {short_name(own.key)}"
         yield f"in {second.location}, {what}; retention there is on hold until you run {command}"
 
 

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+from datetime import datetime
 from pathlib import Path
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.run.outcome import Result
 from bao_backup.executor.tasks.frame import TaskKind
 from bao_backup.executor.tasks.verify import Verified, result_of
 from bao_backup.flows.catalog.read import needs_identity
@@ -46,4 +50,9 @@ def _execute(request: FileRequest, source: SnapshotSource, _context: RunContext)
     return Verified([verdict], None, passed_over=(), stored=0, recorded_damage=None)
 
 
-VERIFY_FILE = TaskKind("verify the file", _plan, _execute, result_of)
+def _result_of(done: Verified, started: datetime, finished: datetime) -> Result:
+    """The remark on a good file is in its verdict, and is no warning."""
+    return replace(result_of(done, started, finished), warnings=())
+
+
+VERIFY_FILE = TaskKind("verify the file", _plan, _execute, _result_of)

@@ -11,7 +11,7 @@ from bao_backup.core.barrier.keyring import Keyrings
 from bao_backup.core.barrier.mounts import POLICIES, MountCollector
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import BREAK_GLASS_KIND
+from bao_backup.core.catalog.names import BREAK_GLASS_KIND, short_name
 from bao_backup.core.catalog.opened import KeyCheck, describe_keys
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -181,7 +181,7 @@ class HistoryFlow:
         for number, backup in enumerate(every, 1):
             found = None
             if backup.opened is not None:
-                name = backup.stored.key.rpartition("/")[2]
+                name = short_name(backup.stored.key)
                 self.context.reporter.report(f"reading backup {number} of {len(every)}: {name}")
                 timeline = timeline or Timeline(
                     backup.opened.keyrings.aes, self.context.cancellation, values=values

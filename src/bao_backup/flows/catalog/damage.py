@@ -10,7 +10,7 @@ from bao_backup import __version__
 from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.evidence import DamagedBackup
 from bao_backup.core.catalog.listing import SAME_OBJECT, catalogue
-from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements
+from bao_backup.core.catalog.names import AttestationName, attestation_key, named_statements, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -60,7 +60,7 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
     except ObjectExistsError:
         outcome = f"the backup is already marked as damaged; {_way_out(source)}"
     except StorageError as refused:
-        verify = source.command("verify", key.rpartition("/")[2])
+        verify = source.command("verify", short_name(key))
         command = verify if type(error) in WRONG_BYTES else "this command again"
         outcome = (
             f"the backup still counts as good, because the damage could not be recorded ({refused.why}); "
@@ -109,7 +109,7 @@ def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationErr
 
 
 def _way_out(source: SnapshotSource) -> str:
-    name = source.stored.key.rpartition("/")[2]
+    name = short_name(source.stored.key)
     if source.recorder and (repair := source.recorder.describe_repair(source.stored.key)):
         return repair
     discard = f"bao-backup discard {name}"

@@ -32,13 +32,16 @@ def backups_by_folder(store: Readable, below: str) -> dict[str, tuple[StoredBack
 def describe_nearby(store: Readable, prefix: str, name: str = "") -> str:
     """Name the other folders that have the backup `name`, or without a name any backup. May be empty."""
     path_prefix = "/".join(prefix.split("/")[:-2])
-    locations = [
-        f"{store.location}/{folder}".removesuffix("/")
+    folders = [
+        folder
         for folder, backups in sorted(backups_by_folder(store, path_prefix).items())
         if folder != prefix and (not name or find_backups(backups, name))
     ]
-    if not locations:
+    if not folders:
         return ""
+    locations = [f"{store.location}/{folder}".removesuffix("/") for folder in folders]
     more = f" and {len(locations) - _MAX_NAMED} more" if len(locations) > _MAX_NAMED else ""
     what = "a backup of this name is" if name else "there are backups"
+    if folders == [path_prefix]:
+        return f"{what} directly in {locations[0]}: remove NAMESPACE/NAME from the end of the target's path"
     return f"{what} in {', '.join(locations[:_MAX_NAMED])}{more}: select that cluster and target"

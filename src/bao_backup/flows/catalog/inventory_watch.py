@@ -16,6 +16,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.continuity import Mark, break_of, describe_restore, is_explained
 from bao_backup.core.catalog.evidence import PastRestore, ShrunkBackup
 from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.base import BaoBackupError, InternalError
@@ -66,11 +67,9 @@ class InventoryWatch:
             f"{settings.namespace}/{settings.name}",
             *(["--credentials", credentials] if credentials else []),
         ]
-        command = (
-            f"bao-backup secrets list {join(where)} {self.previous.rpartition('/')[2]} --raw --unseal-keys -"
-        )
+        command = f"bao-backup secrets list {join(where)} {short_name(self.previous)} --raw --unseal-keys -"
         losses = (area.loss_in_words for area in self.lost)
-        accept = f"bao-backup accept {key.rpartition('/')[2]}"
+        accept = f"bao-backup accept {short_name(key)}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
         if self.restore is not None:
             # The cause comes first: a result keeps only a few warnings.

@@ -11,7 +11,7 @@ from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.evidence import UndoneBackup
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.names import named_statements, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.errors.storage import ObjectExistsError
@@ -48,7 +48,7 @@ def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str
     areas = newest.undone_by(proposal, percent)
     if not areas:
         return ""
-    name = newest.backup.key.rpartition("/")[2]
+    name = short_name(newest.backup.key)
     lost = count_in_words(sum(area.lost for area in areas), "record")
     is_elsewhere = is_from_other_servers(newest.receipt.snapshot.servers, proposal.members)
     condition = ", if that is taken from these servers" if is_elsewhere else ""

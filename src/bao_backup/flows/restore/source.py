@@ -42,6 +42,7 @@ from bao_backup.core.values import Value
 from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
 from bao_backup.flows.catalog.damage import recorded_damage
 from bao_backup.flows.catalog.find import checked_receipt, complete_key, find_twin, native_first
+from bao_backup.flows.catalog.folders import describe_nearby
 from bao_backup.flows.catalog.fork_sides import Fork, find_fork
 from bao_backup.flows.catalog.fuller_backup import describe_fuller
 from bao_backup.flows.catalog.long_wait import announcing_wait
@@ -359,6 +360,9 @@ class BackupSource:
         """
         choice, damaged = self._settings.choice, list[BaoBackupError]()
         backups = catalogue(self._source.list(place.prefix), place.prefix)
+        if not backups and (nearby := describe_nearby(self._source, place.prefix)):
+            doing = f"find the newest good backup below {place.prefix}/"
+            raise ObjectNotFoundError(doing, "there is no backup in this folder", hint=nearby)
         newest_first = candidates(choice, place.prefix, backups)
         for backup, read in native_first(self._source, newest_first, self._warnings.append):
             try:

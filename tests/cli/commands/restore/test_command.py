@@ -22,6 +22,7 @@ from bao_backup.adapters.local.exclusive import hold
 from bao_backup.cli.commands.restore.text import TO_CHECK
 from bao_backup.cli.selection.cluster import ClusterSelection, load_settings
 from bao_backup.cli.selection.restore import RestoreChoice, settings_of
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock
 from bao_backup.core.documents.target import Target
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings, to_environment
@@ -61,7 +62,7 @@ def test_the_old_data_is_back_and_the_new_is_gone(site: RestoreWorld, how: str) 
     restored = str(site.file()) if how == "file" else site.key
     assert lines[-1] == f"{restored} is restored to default/prod"
     back = lines[-2].removeprefix("To undo this restore, run: ")
-    assert shlex.split(back)[:4] == ["bao-backup", "restore", "--key", safety]
+    assert shlex.split(back)[:4] == ["bao-backup", "restore", "--key", short_name(safety)]
 
 
 @pytest.mark.parametrize("deadline", ["9s", "soon", "169h"])
@@ -137,7 +138,7 @@ def test_without_verbose_it_fits_a_screen(site: RestoreWorld) -> None:
     answer = site.command("restore", "--latest", "--yes")
     lines = [line for line in (answer.err + answer.out).splitlines() if not line.startswith("waiting for")]
     assert [line.split()[0] for line in lines] == [
-        *["verifying", "the", "This", "server", "backup", "taken", "contents", "unseal", "safety"],
+        *["verifying", "the", "This", "server", "backup", "id", "taken", "contents", "unseal", "safety"],
         *["backing", "the", "sending", "next:", "To", site.key],
     ]
 
@@ -278,7 +279,7 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
         assert asks.startswith(f"{TO_CHECK}bao-backup restore --find-out --key default/prod/")
         assert f"--former {safety} --config " in asks
         assert before == f"the old data of the cluster {site.cluster.name} is in the safety backup {safety}"
-        assert back.startswith(f"To undo this restore, run: bao-backup restore --key {safety} ")
+        assert back.startswith(f"To undo this restore, run: bao-backup restore --key {short_name(safety)} ")
         assert following.startswith("next: "), "what to do now follows what happened"
         assert answer.err.count(following.removeprefix("next: ")) == 1, "under stress, once is enough"
     elif reason == "RestoreRefused":
@@ -329,7 +330,7 @@ def test_without_any_document(site: RestoreWorld, named: str) -> None:
     (safety,) = site.safety_keys()
     back = shlex.split(answer.out.splitlines()[-2].removeprefix("To undo this restore, run: "))
     assert back == [
-        *["bao-backup", "restore", "--key", safety, "--target", f"file://{site.world.target}"],
+        *["bao-backup", "restore", "--key", short_name(safety), "--target", f"file://{site.world.target}"],
         *["--cluster", "default/prod", "--to", site.server.address, "--token-file", str(site.token())],
     ]
     needed = f"a token that is valid after the restore: put it in {site.token()}"

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from bao_backup.cli.selection.target import SelectedBackups
 from bao_backup.core.catalog.backups import KeysState
 from bao_backup.core.catalog.levels import Level
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.catalog.opened import OpenedBackup
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectArchivedError
@@ -48,6 +49,7 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
     now = datetime.now(UTC)
     table = [
         (
+            short_name(backup.key),
             time_in_words(backup.taken),
             inventory.key_generation[:_DIGITS] or "-",
             keys_in_words(last, inventory.key_generation, now),
@@ -57,7 +59,7 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
     ]
     if not table:
         print_message("no backups with a receipt found")
-    print_table(("TAKEN", "GENERATION", "UNSEAL KEYS", "KEY"), table, optional=("TAKEN",))
+    print_table(("ID", "TAKEN", "GENERATION", "UNSEAL KEYS", "KEY"), table, optional=("KEY", "TAKEN"))
 
 
 def keys_in_words(last: OpenedBackup | None, key_generation: str, now: datetime) -> str:

@@ -8,6 +8,7 @@ from msgspec.structs import astuple
 
 from bao_backup.cli.commands.barrier.overwrite_command import overwrite_command
 from bao_backup.cli.selection.snapshot import OpenSnapshot
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.errors.base import printable
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SecretNotWrittenError
@@ -64,7 +65,7 @@ def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
     text = _MAY_WAIT if many else ""
     if (selected := opened.named.selected) is not None:
         try:
-            marked = ", ".join(each.key.rpartition("/")[2] for each in selected.backups() if each.shrunk)
+            marked = ", ".join(short_name(each.key) for each in selected.backups() if each.shrunk)
             text = (
                 marked
                 and f"retention stays paused until you run bao-backup accept; marked as shrunk: {marked}"

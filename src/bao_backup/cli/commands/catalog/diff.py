@@ -66,9 +66,9 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
 
         sources, (before, after) = snapshots.read(read_both)
     if unread := dict.fromkeys(short_name(each.stored.key) for each in sources if each.receipt):
-        print_message(
-            f"only the receipt of {' and '.join(unread)} was read: bao-backup verify reads the backup itself"
-        )
+        read = "receipt of {} was" if len(unread) == 1 else "receipts of {} were"
+        verify = f"to read a backup itself, run bao-backup verify {next(iter(unread))}"
+        print_message(f"only the {read.format(' and '.join(unread))} read; {verify}")
     changes = area_changes(before.inventory, after.inventory)
     parts = part_changes(before.inventory, after.inventory)
     if output == "json":

@@ -9,10 +9,12 @@ import click
 from click.core import ParameterSource
 
 from bao_backup.cli.announce import announce, announced
+from bao_backup.cli.commands.catalog.verify import print_verdict_table
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.each_target import each_target
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, last_read
 from bao_backup.core.resolve.overrides import scrub_with
 from bao_backup.core.text import age_in_words, count_in_words, size_in_words
@@ -110,15 +112,10 @@ def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
         print_json(outcome)
     else:
         rows = [
-            (
-                each.verdict,
-                size_in_words(each.size) if each.size else "-",
-                each.key,
-                with_complete_commands(each.message),
-            )
+            (each.verdict.label, each.size, each.key, with_complete_commands(each.message))
             for each in (*outcome.backups, *outcome.damaged)
-        ] + [("Archived", "-", key, "not checked: thaw it first") for key in outcome.archived]
-        print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
+        ] + [("Archived", 0, key, "not checked: thaw it first") for key in outcome.archived]
+        print_verdict_table(rows)
     if not quiet:
         idle = not (outcome.backups or outcome.postponed or outcome.archived or outcome.damaged)
         print_message(_NOTHING_DUE if idle else summary_of(outcome))
@@ -133,10 +130,15 @@ def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
         print_message(_NOTHING_DUE)
         return
     rows = [
-        (size_in_words(backup.size), age_in_words(last_read(backup, now), now), backup.key)
+        (
+            size_in_words(backup.size),
+            age_in_words(last_read(backup, now), now),
+            short_name(backup.key),
+            backup.key,
+        )
         for backup in plan.chosen
     ]
-    print_table(("SIZE", "LAST READ", "KEY"), rows, right=("SIZE",))
+    print_table(("SIZE", "LAST READ", "ID", "KEY"), rows, right=("SIZE",), optional=("KEY",))
     size = size_in_words(sum(backup.size for backup in plan.chosen))
     chosen = count_in_words(len(plan.chosen), "backup")
     left = f"{len(plan.postponed)} deferred" + (f", {len(plan.archived)} archived" if plan.archived else "")

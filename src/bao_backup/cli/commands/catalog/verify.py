@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import os
-import re
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -21,8 +20,9 @@ from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import has_store, require_store
 from bao_backup.cli.selection.target import select_backups
 from bao_backup.cli.selection.waiting import longest_pause, seconds_of
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.catalog.selection import Selection
-from bao_backup.core.catalog.spellings import backup_path
+from bao_backup.core.catalog.spellings import backup_path, is_id
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
@@ -57,7 +57,6 @@ The exit code is that of the first backup that failed: 6 if it is damaged.
 With --all, it is 5 if the cluster has no backups.
 """
 _NOT_CHECKED = "Not checked"
-_ID = re.compile(r"[0-9a-f]{8}")
 _RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
 
 
@@ -142,7 +141,8 @@ def verify_command(
         if unproven and not quiet:
             print_message("nothing to verify: no selected backup is damaged or lacks a receipt")
         return 0
-    possible = (VerifyVerdict.PROVEN, VerifyVerdict.ADOPTED, VerifyVerdict.FAILED)
+    adopted = () if is_file else (VerifyVerdict.ADOPTED,)
+    possible = (VerifyVerdict.PROVEN, *adopted, VerifyVerdict.FAILED)
     return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
 
 
@@ -160,7 +160,7 @@ def _is_file(what: str, source: ClusterSelection) -> bool:
     """Whether a file is meant. The name of a stored backup stays that, since only its check is recorded."""
     if not os.path.isfile(what):
         return False
-    is_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or _ID.fullmatch(what)
+    is_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or is_id(what)
     if is_name and has_store(source) and not what.startswith(("/", ".")):
         print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{what}"))
         return False
@@ -174,6 +174,20 @@ def _remarks(verified: VerifiedBackup) -> str:
         return message
     compared = "not decrypted, only compared with its receipt; give --identity to verify the snapshot inside"
     return "; ".join(filter(None, ("decrypted" if verified.decrypted else compared, message)))
+
+
+def print_verdict_table(verdicts: Iterable[tuple[str, int, str, str]]) -> None:
+    """Print a row for each verdict, size, key and explanation. A narrow terminal keeps the ID."""
+    rows = [
+        (verdict, size_in_words(size) if size else "-", short_name(key), key, why)
+        for verdict, size, key, why in verdicts
+    ]
+    columns = ("VERDICT", "SIZE", "ID", "KEY", "WHY")
+    if all(name == key for _, _, name, key, _ in rows):  # files and other tools' snapshots have no ID
+        plain = [(*row[:2], *row[3:]) for row in rows]
+        print_table((*columns[:2], *columns[3:]), plain, right=("SIZE",), text="WHY", optional=("SIZE",))
+    else:
+        print_table(columns, rows, right=("SIZE",), text="WHY", optional=("KEY", "SIZE"))
 
 
 def print_verdicts(
@@ -197,8 +211,7 @@ def print_verdicts(
     if output == "json":
         print_json(verified)
     else:
-        rows = [(word(v), size_in_words(v.size) if v.size else "-", v.key, _remarks(v)) for v in verified]
-        print_table(("VERDICT", "SIZE", "KEY", "WHY"), rows, right=("SIZE",), text="WHY", optional=("SIZE",))
+        print_verdict_table((word(v), v.size, v.key, _remarks(v)) for v in verified)
     if not quiet:
         counts = Counter(map(word, verified))
         words = [verdict.label for verdict in possible] + [_NOT_CHECKED] * (_NOT_CHECKED in counts)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 
+from bao_backup.core.catalog.names import short_name
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.text import age_in_words, size_in_words, time_in_words
@@ -41,6 +42,8 @@ def backup_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> Iter
     """Describe the backup of a proposal, one fact per line."""
     contents, inventory = proposal.contents, proposal.contents.inventory
     yield pair_in_words("backup", proposal.location)
+    if proposal.receipt is not None:
+        yield pair_in_words("id", short_name(proposal.stored.key))
     yield pair_in_words("taken", _taken(proposal, now))
     version = proposal.version or "unknown"
     size = size_in_words(contents.size)

@@ -12,7 +12,7 @@ from bao_backup.cli.commands.restore.text import TO_CHECK, TO_UNDO, UNDOING_NEED
 from bao_backup.cli.printed_commands import CommandLine, format_command
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.restore import RestoreChoice
-from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.catalog.names import is_encrypted, short_name
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.file_names import PLACEHOLDER, ends_with_command, shown_name
 
@@ -51,7 +51,7 @@ def way_back(
     place, needs = [*_place(source), *_identities(source)], list[str]()
     if is_encrypted(safety_key) and not source.identity_files:
         needs.append("the private key of a recipient: add --identity FILE")
-    which = ["--key", safety_key]
+    which = ["--key", short_name(safety_key)]
     if settings.trusted_keys and not settings.signing_key and "--config" in place:
         cluster = f"{settings.namespace}/{settings.name}"
         file = safety_key.rpartition("/")[2]
