@@ -43,7 +43,7 @@ def test_a_reader_that_went_away_is_no_error(world: World, arguments: list[str])
 def test_a_long_list_into_head(world: World) -> None:
     """The reader goes away in the middle."""
     for day in range(MANY):
-        world.add(day, proven=False, body=b"")
+        world.add(day, proven=False, body=b"-")
     process = start("list", "--config", str(world.config))
     assert process.stdout is not None
     assert process.stdout.readline().startswith("ID")
@@ -82,6 +82,7 @@ def test_a_stream_that_is_closed_from_the_start(world: World, closed: int) -> No
 
 def test_an_answer_that_cannot_be_written_is_told(world: World) -> None:
     """On a full disk, a script must not use an incomplete answer."""
+    world.add(0)
     with Path("/dev/full").open("w") as full:
         answer = finish(start("list", "--config", str(world.config), stdout=full))
     assert answer.code == 8

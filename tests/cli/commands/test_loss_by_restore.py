@@ -1,5 +1,6 @@
 """A loss that a restore caused keeps its hold, and everything that tells of it names the restore."""
 
+import json
 import time
 
 import pytest
@@ -105,6 +106,19 @@ def test_a_restore_by_the_api(story, world, server, safety_backup):
     )
     assert [any(FORECAST in line for line in each.warnings) for each in (*proposals, done)] == [True, True]
     assert AFTER_RESTORE in story.back_up().json["loss"]
+
+
+def test_a_restore_into_other_servers_foretells_the_loss_only_for_them(story, world):
+    """The cluster's own servers keep their data."""
+    condition = "if that is taken from these servers"
+    assert condition not in story.command("restore", story.before, "--dry-run").err
+    receipt = world.target / f"{story.after}.json"
+    written = json.loads(receipt.read_text())
+    for node in written["snapshot"]["servers"]:
+        node["address"] = "elsewhere:8201"
+    receipt.write_text(json.dumps(written))
+    said = story.command("restore", story.before, "--dry-run").err
+    assert f"{FORECAST} with the cluster's next backup, {condition}" in said
 
 
 def an_old_restore(story):
