@@ -7,10 +7,12 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
+from itertools import islice
 
 import click
 
+from bao_backup.cli.habits import is_foreign_option
 from bao_backup.cli.printed_commands import Part, find_command, options_by_name, split_arguments
 from bao_backup.cli.unquoted import refuse_split_secret
 from bao_backup.core.errors.configuration import ConfigurationError
@@ -18,6 +20,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 #: An option -> its other name, in every command that has the option. The help lists both.
 OPTION_ALIASES = {"--yes": "-y", "--max-count": "--keep-last"}
 JSON, LATEST = "--json", "--latest"
+_HELP = frozenset({"help", "-help"})
 #: The parameters of arguments that name a backup.
 _BACKUP_ARGUMENTS = frozenset({"key", "what", "old", "new", "first", "second"})
 #: A short ID, the start of a backup's name, or a key. Any other word may be a secret that lost its option.
@@ -35,7 +38,8 @@ Aliases:
   --latest        Same as the backup name "latest".
   -y              Same as --yes.
   --keep-last N   Same as --max-count N.
-  Options such as --config may also come before the command."""
+  Options such as --config may also come before the command, and long options
+  may have one dash, as in vault: -field=password."""
 
 
 def add_option_aliases(command: click.Command) -> None:
@@ -59,15 +63,16 @@ def describe_aliases(command: click.Command) -> dict[str, tuple[str, str]]:
 
 def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
     """The command line in the program's own spelling. Whatever is no alias stays, right or wrong."""
-    first = arguments[0] if arguments else ""
-    if first == "help":
-        return [*arguments[1:], "--help"]
-    if first == "version":
+    if arguments[:1] and arguments[0] in {"version", "-version"}:
         return ["--version", *arguments[1:]]
     arguments = _with_command_first(program, arguments)
     path, command = find_command(program, arguments)
     if isinstance(command, click.Group):
+        rest = arguments[len(path) :]
+        if rest and rest[0] in _HELP:
+            return [*path, *(word for word in rest if word not in _HELP), "--help"]
         return list(arguments)
+    arguments = [*path, *_with_two_dashes(arguments[len(path) :], command)]
     parts = list(split_arguments(arguments[len(path) :], command))
     _refuse_restic_union(parts)
     options, expanded = options_by_name(command), parts
@@ -92,10 +97,31 @@ def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Seque
         if not path:
             continue
         # The last part shows whether the command's name is in fact the value of an option.
-        *leading, last = split_arguments(rest[: start + 1], command)
-        if not last.parameter and all(part.parameter or _is(part, JSON) for part in leading):
+        *leading, last = split_arguments([*_with_two_dashes(rest[: start + 1], command)], command)
+        if last.parameter:
+            continue
+        # An option that the command lacks moves too, so that the command itself explains the mistake.
+        unknown = next((part.words[0] for part in leading if not (part.parameter or _is(part, JSON))), None)
+        if unknown is None or unknown == "-h" or is_foreign_option(unknown.partition("=")[0]):
             return [*group_path, *path, *rest[:start], *rest[start + len(path) :]]
     return arguments
+
+
+def _with_two_dashes(arguments: Sequence[str], command: click.Command) -> Iterator[str]:
+    """Turn vault's -field=password into --field=password. Values of options stay as they are."""
+    options = options_by_name(command)
+    known = {*options, JSON, LATEST, "--help"}
+    words = iter(arguments)
+    for typed in words:
+        if typed == "--":
+            yield from (typed, *words)
+            return
+        long = f"-{typed.partition('=')[0]}"
+        lacks_dash = long.startswith("--") and (long in known or is_foreign_option(long))
+        word = f"-{typed}" if lacks_dash else typed
+        yield word
+        if word in options and not options[word].is_flag:
+            yield from islice(words, 1)
 
 
 def _with_latest_argument(parts: list[Part], command: click.Command) -> list[Part]:

@@ -160,7 +160,9 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
     """
     own = arguments[: arguments.index("--")] if "--" in arguments else arguments
-    verbose = not {"--verbose", "-v"}.isdisjoint(own) or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
+    verbose = not {"--verbose", "-verbose", "-v"}.isdisjoint(own) or bool(
+        os.environ.get("BAO_BACKUP_VERBOSE")
+    )
     with ExitStack() as hints:
         try:
             arguments = expand_aliases(program, arguments)

@@ -16,7 +16,7 @@ KEYS = ("--unseal-keys", "keys")
         ([GENUINE, *KEYS, "--", "no-such-program"], "run no-such-program: command not found"),
         ([GENUINE, "--unseal-keys", "keys.txt", "bao", "status"], "unexpected extra arguments (bao status)"),
         ([GENUINE, "--", "true"], "one of --unseal-keys, --static-key, --transit and --kms is required"),
-        ([*KEYS, "--", "true", "--help", "-v"], "find the snapshot latest: the file does not exist"),
+        ([*KEYS, "--", "true", "--help", "-v"], "find the configuration: --config is missing"),
     ],
 )
 def test_wrong_usage(command, words, why):

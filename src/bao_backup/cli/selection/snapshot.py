@@ -12,7 +12,7 @@ from typing import Any, TypeVar
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.cluster import ClusterSelection, missing_configuration, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, selected_at
@@ -196,6 +196,8 @@ def has_store(source: ClusterSelection) -> bool:
 def require_store(what: str, source: ClusterSelection) -> None:
     """Raise ConfigurationError for a name that is not a file, if there is no store to look in."""
     if not has_store(source):
+        if what == "latest":
+            raise missing_configuration()
         why = "it is a folder" if os.path.isdir(what) else "the file does not exist"
         hint = "give an existing file, or name a stored backup together with --config or --target"
         raise ConfigurationError(f"find the snapshot {what}", why, hint=hint)
