@@ -163,7 +163,7 @@ def reader_of(folder: int | Path) -> Reader | None:
 
 def find_unreadable(top: Path) -> tuple[Path, Reader] | None:
     """The first file or folder in `top` that is closed to whom its surroundings are meant for."""
-    if os.geteuid() != 0 or not top.exists():
+    if os.geteuid() != 0 or not os.path.exists(top):
         return None
     reader = (reader_of(top) if top.is_dir() else None) or reader_of(top.absolute().parent)
     if reader is None:

@@ -51,7 +51,7 @@ OPTION_HINTS = {
         "--namespace": "all namespaces are shown by default",
     },
     ("--token",): {"--token-file": "set BAO_TOKEN or use --token-file: other users can see arguments"},
-    ("--keep-within",): {"--max-age": "use --max-age, which deletes older backups whatever other rules keep"},
+    ("--keep-within",): {"--max-age": "use --max-age, and try --dry-run first: rules combine differently"},
     ("--read-data",): {"--target": "to read every backup again, run bao-backup verify --all"},
     ("--no-headers",): {"--output": "for scripts, use --json"},
     ("-y", "--yes"): {

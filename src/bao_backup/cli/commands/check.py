@@ -204,7 +204,7 @@ def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: 
     else:
         remedy = "pass --notify or --notify-file to backup or serve"
         if secrets:
-            remedy += f", or save a URL for serve in a file in {Path(secrets, SECRET)}"
+            remedy += f", or save a URL for serve in a file in the secrets subfolder {SECRET}"
         print_message(f"warning: nobody is notified when backups fail; {remedy}")
 
 
