@@ -18,7 +18,7 @@ from typing import NoReturn
 
 #: Seconds within which the main thread must acknowledge the interrupt.
 ACKNOWLEDGE_TIMEOUT = 1.0
-LINE = "bao-backup: Interrupted: cannot finish the command: ended by SIGINT; run it again\n"
+LINE = "bao-backup: Interrupted: cannot finish the run: ended by SIGINT; run it again\n"
 
 
 class _InterruptState:

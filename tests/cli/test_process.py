@@ -101,7 +101,7 @@ def test_ctrl_c_while_it_waits_for_a_leader(world: World) -> None:
         process.send_signal(signal.SIGINT)
         answer = finish(process)
     assert (answer.code, answer.out) == (7, "")
-    assert answer.complaint.startswith("bao-backup: Interrupted: cannot finish the command: ended by SIGINT")
+    assert answer.complaint.startswith("bao-backup: Interrupted: cannot finish the run: ended by SIGINT")
     assert world.files() == set()
 
 
@@ -124,9 +124,7 @@ def test_ctrl_c_while_a_store_does_not_answer(world: World, name: str) -> None:
             process.send_signal(signal.SIGINT)
             answer = finish(process)
     assert (answer.code, answer.out) == (7, "")
-    assert answer.complaint.startswith(
-        "bao-backup: Interrupted: cannot finish the command: ended by SIGINT; "
-    )
+    assert answer.complaint.startswith("bao-backup: Interrupted: cannot finish the run: ended by SIGINT; ")
 
 
 def on_terminal(columns: int, *arguments: str) -> tuple[int, str]:

@@ -76,7 +76,7 @@ def test_a_backup_from_cron_tells_its_failure_and_the_end_of_it(site):
         "/start",
         "",
     ]
-    assert "warning: notify default-2: the receiver returned 500" in done.stderr
+    assert "warning: cannot notify default-2: the receiver returned 500" in done.stderr
     assert SECRET not in failed.stderr + done.stderr
 
 

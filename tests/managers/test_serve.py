@@ -190,7 +190,7 @@ def test_a_folder_that_loses_its_documents(site: Site) -> None:
         path.unlink()
         site.until("its removal", lambda: not site.status().next_scheduled_backup)
         assert "NoDocuments" in site.log.read_text()
-        assert "default/bao DocumentRemoved: its document was removed" in site.log.read_text()
+        assert "default/bao DocumentRemoved: the document was removed" in site.log.read_text()
         told = ask(site, "status")
         assert f"there is no OpenBaoCluster document in {site.config}" in told.stderr
         site.configure(site.document())

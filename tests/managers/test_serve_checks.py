@@ -49,7 +49,7 @@ def test_a_change_for_the_worse_and_back(site: Site) -> None:
         assert found is not None
         assert found.reason == "BucketNotFound"
         assert found.message.startswith("write: ")
-        assert "create it" in found.message
+        assert "mkdir -p" in found.message
         assert site.until_event("ConfigurationNotProven").warning
         site.configure(site.document(checkOnCreate=True))
         site.until("the verdict", lambda: verdict(site) == "True")

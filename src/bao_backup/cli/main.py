@@ -36,7 +36,7 @@ def main(arguments: Sequence[str] | None = None, *, restore_retry: RestoreRetryP
     except KeyboardInterrupt:
         if sys.stderr is not None:
             # Only commands without partial work end here; the others handle signals themselves.
-            message = "cannot finish the command: ended by SIGINT; run it again"
+            message = "cannot finish the run: ended by SIGINT; run it again"
             print(f"bao-backup: Interrupted: {message}", file=sys.stderr)
         return 7
 

@@ -178,7 +178,7 @@ def test_a_signal_while_it_waits(world: World, tmp_path: Path) -> None:
     process.send_signal(signal.SIGTERM)
     out, err = process.communicate(timeout=TIMEOUT)
     assert process.returncode == 7, err
-    assert out.startswith("CHECK")
+    assert out == ""  # no check has ended, and a table without rows is left out
     result = decode_result(file.read_bytes())
     assert result is not None
     assert (result.reason, result.exit_code) == ("Interrupted", 7)

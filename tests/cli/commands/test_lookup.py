@@ -313,7 +313,7 @@ def test_a_task_says_which_store_it_waits_for(world, server, task):
         }
         with pytest.raises(api.BaoBackupError):
             tasks[task]()
-    assert messages == [f"waiting for s3://slow to {'answer' if task == 'backup' else 'list the backups'}"]
+    assert messages == [f"waiting for s3://slow to {'respond' if task == 'backup' else 'list the backups'}"]
 
 
 def test_a_wait_for_a_fallback_is_announced(world, hung):
