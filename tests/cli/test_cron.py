@@ -27,6 +27,7 @@ def test_silent_prints_nothing_after_a_success(command, world, line):
     words = line.split() + ([f"file://{world.folder}/second"] if "copy" in line else [])
     answer = command(*words, "--silent")
     assert (answer.code, answer.out, answer.err) == (0, "", "")
+    world.add(2)  # something to do
     assert command(*words, "--quiet").out
 
 

@@ -119,7 +119,7 @@ def test_a_new_provider(tmp_path: Path) -> None:
     assert run("-c", USE).splitlines() == [
         "['a/b']",
         "tray://b/x/y",
-        "['expected none with provider tray: trays have none']",
+        "['expected no value with provider tray: trays have none']",
         "['expected only with provider azure']",
         "['store', 'server', 'lifecycle']",
     ]

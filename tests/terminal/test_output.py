@@ -18,9 +18,9 @@ def test_a_table_is_as_wide_as_its_cells(capsys: pytest.CaptureFixture[str]) -> 
 
 
 def test_a_table_without_rows(capsys: pytest.CaptureFixture[str]) -> None:
-    """Its head."""
-    print_table(("NAME", "SIZE"), [])
-    assert capsys.readouterr().out == "NAME  SIZE\n"
+    """A sentence on standard error takes its place."""
+    print_table(("NAME", "SIZE"), [], empty="no backups found")
+    assert capsys.readouterr() == ("", "no backups found\n")
 
 
 def test_a_cell_stays_in_its_line(capsys: pytest.CaptureFixture[str]) -> None:

@@ -28,11 +28,12 @@ def print_long_table(
     right: tuple[str, ...] = (),
     text: str = Layout().text,
     optional: tuple[str, ...] = (),
+    empty: str = "",
 ) -> None:
     """Print a row for each item, as `print_table` does. The items are iterated up to three times."""
     first = [row(item) for item in islice(items, ROWS + 1)]
     if len(first) <= ROWS:
-        print_table(columns, first, right=right, text=text, optional=optional)
+        print_table(columns, first, right=right, text=text, optional=optional, empty=empty)
         return
     widths = [len(name) for name in columns]
     for item in items:

@@ -164,14 +164,17 @@ def print_table(
     right: tuple[str, ...] = (),
     text: str = Layout().text,
     optional: tuple[str, ...] = (),
+    empty: str = "",
 ) -> None:
     """Print a table on standard output. On a terminal it is coloured, and fitted as `table.Layout` describes.
 
     In a pipe or a file, all columns are printed, and each row is one line.
-    Without rows nothing is printed: the caller says in a sentence why there are none.
+    Without rows there is no table, and `empty` is printed as a message.
     """
     if rows := list(rows):
         write_out(format_table(columns, rows, Layout(right, text, optional), terminal_width()))
+    elif empty:
+        print_message(empty)
 
 
 def terminal_width() -> int | None:

@@ -56,7 +56,7 @@ COMMANDS = {
 ENDS = {
     "prove": (0, "key generation"),
     "list": (0, "secret/app/7"),
-    "diff": (0, "CHANGE"),
+    "diff": (0, "no differences found"),
     "history": (0, "secret/app/7"),
     "a missing field": (1, "SecretNotInBackup"),
     "a missing secret": (1, "SecretNotInBackup"),

@@ -107,7 +107,7 @@ class BaoContract:
         bao = cluster.open(method, Rights.WRONG)
         with pytest.raises(LoginError) as caught:
             bao.login(bao.find_leader())
-        assert "refused" in caught.value.why
+        assert caught.value.why.startswith("the server returned 4")
         assert "wrong" not in caught.value.message
 
     def test_denied(self, cluster: Cluster) -> None:

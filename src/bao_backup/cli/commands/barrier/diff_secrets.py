@@ -60,7 +60,13 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
                 print_json_list(rows)
             elif known:
                 columns = COLUMNS if structure else COLUMNS[:-1]
-                print_long_table(columns, rows, lambda row: _cells(row)[: len(columns)], text="NOTE")
+                print_long_table(
+                    columns,
+                    rows,
+                    lambda row: _cells(row)[: len(columns)],
+                    text="NOTE",
+                    empty="no differences found",
+                )
                 write_lines(_field_lines(rows if values else ()))
         report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
         if not known:

@@ -97,7 +97,7 @@ def _print_mounts(mounts: list[Mount], output: str, *, raw: bool) -> None:
         (m.namespace or "-", m.path, m.type, str(m.version) if m.is_kv else "-", *area.values())
         for m, area in pairs
     ]
-    print_table(("NAMESPACE", "PATH", "ENGINE", "VERSION", *["AREA"] * raw), rows)
+    print_table(("NAMESPACE", "PATH", "ENGINE", "VERSION", *["AREA"] * raw), rows, empty="no mounts found")
 
 
 def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now: datetime) -> None:
@@ -108,7 +108,9 @@ def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now
     if output == "json":
         print_json_list({"path": mount.path + each.name, **_describe(each, now)} for each in found)
     else:
-        print_long_table(("PATH", "VERSION", "STATE"), found, row, right=("VERSION",))
+        print_long_table(
+            ("PATH", "VERSION", "STATE"), found, row, right=("VERSION",), empty="no secrets found"
+        )
 
 
 def _describe(listed: ListedSecret, now: datetime) -> dict[str, Any]:
