@@ -52,6 +52,7 @@ class Stage:
             str(backups): "/backups",
             str(self.nightly): "/srv/backups",
             str(self.work): "/etc/bao-backup",
+            str(folder / "state"): "/var/lib/bao-backup",
         }
         self.cluster = self._start("vault-0")
         self._root_token = self.cluster.root_token
