@@ -91,7 +91,7 @@ def test_a_request_that_is_waited_for(site: Site, kind: str, word: str) -> None:
     [
         (Fails(), 4, "SnapshotFailed: read the snapshot: as the test wants it"),
         (Fails("StorageFull", "upload: no room", 5), 5, "StorageFull: upload: no room"),
-        (SaysNothing(exit_code=137, reason="OOMKilled"), 8, "OutOfMemory: run "),
+        (SaysNothing(exit_code=137, reason="OOMKilled"), 8, "OutOfMemory: cannot finish "),
     ],
 )
 def test_a_run_that_fails_has_its_exit_code(
@@ -190,7 +190,7 @@ def test_a_name_alone_is_found_in_the_namespace_of_the_context(site: Site) -> No
     try:
         assert judged() == [("default", name)]
         answer = command("trigger", name, "--kubernetes", kubeconfig=config)
-        assert (answer.code, f"means default/{name}; write {name}/{name}" in answer.err) == (0, True)
+        assert (answer.code, f"means default/{name}; use {name}/{name}" in answer.err) == (0, True)
         assert TRIGGER in site.plane.get("openbaoclusters.openbao.org", name)["metadata"]["annotations"]
         assert site.cluster(name)["metadata"]["annotations"][TRIGGER] == asked
     finally:

@@ -107,6 +107,11 @@ class Attempt(StartRun, frozen=True, kw_only=True):
         """Whether a run was started and its end is not in the status yet."""
         return not self.settled and self.retry_at is None
 
+    @property
+    def start_message(self) -> str:
+        """The text of the event BackupStarted. A restarted manager, also a newer one, looks for it."""
+        return f"{self.name}, into {self.key}"
+
 
 class ObservedSchedule(Value, frozen=True, kw_only=True):
     """The schedule that determines slots, and its start. A changed schedule creates no slots in the past.

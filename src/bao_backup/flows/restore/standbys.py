@@ -180,7 +180,7 @@ def check_nodes(
     if not bao.read_own(leader, "sys/leader", login=False).data.get("is_self"):
         raise LeaderLostError(f"compare the standbys with {leader.address}", "it is no longer the leader")
     first = Standby(name=leader.address, address=leader.address, ip=leader.ip)
-    return (NodeCheck(node=first, state=Freshness.FRESH, why="it leads"), *checks)
+    return (NodeCheck(node=first, state=Freshness.FRESH, why="the leader"), *checks)
 
 
 class _Comparison:
@@ -259,7 +259,7 @@ class _Comparison:
             return False
         if own.status in (200, 403, 404) and same_answer(before, self._bao.read_own(self._leader, path)):
             return True
-        gaps.append(f"{path} changed meanwhile")
+        gaps.append(f"{path} changed during the check")
         return False
 
 

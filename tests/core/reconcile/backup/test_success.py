@@ -38,7 +38,7 @@ def test_a_slot_starts_a_run_named_after_it() -> None:
     name = parse_key(run.key, "default/prod")
     assert name is not None
     assert name.taken == at("02:00")
-    assert world.told("BackupStarted") == [f"{run.name}, writing to {run.key}"]
+    assert world.told("BackupStarted") == [f"{run.name}, into {run.key}"]
 
 
 def test_while_a_run_is_under_way_the_lock_is_ours() -> None:

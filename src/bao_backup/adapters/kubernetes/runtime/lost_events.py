@@ -101,7 +101,7 @@ def _facts(cached: CachedCluster | CachedRestore) -> Iterator[_Fact]:
 
 def _of_backups(status: BackupStatus) -> Iterator[_Fact]:
     if attempt := status.attempt:
-        yield _Fact(attempt.accepted, "BackupStarted", f"{attempt.name}, into {attempt.key}")
+        yield _Fact(attempt.accepted, "BackupStarted", attempt.start_message)
     if good := status.last_successful_backup:
         yield _Fact(good.time, "BackupCompleted", good.key)
     yield _Fact(

@@ -306,7 +306,7 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
     activity = {
         "Running": status.attempt.name if status.attempt else "",
         "Blocked": f"{status.waiting.reason}: {status.waiting.message}" if status.waiting else "",
-        "Removed": "its document was removed",
+        "Removed": "the document was removed",
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
         "Waiting": "for the first scheduled backup; `list` also shows manual backups",
     }.get(state, "")

@@ -172,7 +172,7 @@ def _start(current: Round, due: DueRun) -> None:
     if due.trigger is Trigger.SCHEDULED:
         mark_handled(current, due.slot)
     current.act(attempt)
-    current.report("BackupStarted", f"{attempt.name}, writing to {attempt.key}")
+    current.report("BackupStarted", attempt.start_message)
 
 
 # --- requests, restores, the lock --------------------------------------------------------------

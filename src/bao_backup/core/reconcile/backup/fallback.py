@@ -32,7 +32,7 @@ def fall_back(current: Round, attempt: Attempt, result: Result | None) -> bool:
     current.change(attempt=begun, last_attempt_time=current.now)
     current.report("BackupFallsBack", f"{reason}: {message}; trying the target {later[0]}", warning=True)
     current.act(begun)
-    current.report("BackupStarted", f"{begun.name}, writing to {begun.key}")
+    current.report("BackupStarted", begun.start_message)
     return True
 
 
