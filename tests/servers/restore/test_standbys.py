@@ -156,7 +156,7 @@ def find_each_difference(cluster: RaftCluster, console: Console, command: str) -
 
 
 def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp_path) -> None:
-    """The restore that somebody tries first points at the page. No write is lost, and the others rejoin."""
+    """The restore that somebody tries first names the remedy. No write is lost, and the others rejoin."""
     target = f"--target file://{tmp_path}/backups"
     run(console, f"mkdir {tmp_path}/backups && bao-backup backup {target}")
     cluster.write_secret("since", {"written": "after the backup"})
@@ -170,7 +170,7 @@ def test_the_page_revives_a_survivor(cluster: RaftCluster, console: Console, tmp
     tried = console.terminal.paste(f"bao-backup restore {target} --latest --yes --wait 2s {everywhere}")
     assert tried.failed == "3:bao-backup"
     assert "lost its quorum" in tried.printed
-    assert f'"{SURVIVOR}"' in tried.printed
+    assert "raft/peers.json" in tried.printed
 
     fill_in, *blocks = blocks_below(SURVIVOR)
     data = survivor.folder / "data"

@@ -105,7 +105,7 @@ def test_a_single_node_dies_and_is_started_again(
     desk.accepted = die
     with pytest.raises(RestoreUnknownError, match="is sealed") as caught:
         desk.restore(auth)
-    assert "unseal it, then find out" in caught.value.hint
+    assert "unseal it, then check which data the server has" in caught.value.hint
     data = desk.data()
     assert desk.find_out(desk.root()) == data
 
