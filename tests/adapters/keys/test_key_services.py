@@ -191,7 +191,7 @@ def test_azure_refuses_the_caller(tmp_path: Path, azure: AzureVault) -> None:
     """The error is one line, without the library's own messages."""
     azure.denied = True
     answer = prove_azure(tmp_path, azure)
-    assert (answer.code, "it answers 403" in answer.err) == (1, True)
+    assert (answer.code, "returned 403" in answer.err) == (1, True)
     before = len(answer.err.splitlines())
     azure.has_identity = False
     answer = prove_azure(tmp_path, azure)
