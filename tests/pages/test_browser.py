@@ -87,7 +87,7 @@ def test_hostile_texts_in_the_status_page(tab: Tab) -> None:
         link = tab.value("document.querySelector('tbody a').href")
         check(tab, f"{url}?q={link.rpartition('=')[2]}", 8)
         assert tab.value("document.querySelector('input').value").strip() == TEXT
-        check(tab, link, 16)
+        check(tab, link, 17)
         assert tab.value("document.title").count(TEXT) == 2
         words = shlex.split(tab.texts("pre")[0])[3:]
         assert words == ["--cluster", f"{TEXT} /{TEXT} ", "--key", f"{TEXT} "]

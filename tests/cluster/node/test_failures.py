@@ -85,7 +85,7 @@ def succeeds(site: NodeSite, name: str) -> None:
 def test_a_wrong_role(site: NodeSite) -> None:
     """The status has the executor's message, with method, mount and server."""
     message = failed(site, "wrong-role", "LoginFailed")
-    assert f"{site.openbao.addresses[0]} by jwt at auth/jwt-operator: refused" in message
+    assert f"{site.openbao.addresses[0]} with jwt at auth/jwt-operator: the server returned 4" in message
     site.change("wrong-role", {"spec": {"backup": {"auth": site.trust("wrong-role")}}})
     succeeds(site, "wrong-role")
 

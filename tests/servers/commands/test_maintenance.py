@@ -130,7 +130,7 @@ def test_verify_adopts_what_is_unproven(kept: Kept) -> None:
     assert [each["proven"] for each in listed] == [True, False, True]
     shown = kept.run("show", kept.keys[1])
     assert shown.code == 5
-    assert "unproven" in shown.err
+    assert "has no receipt" in shown.err
     [verdict] = kept.json("verify", "--unproven")
     assert (verdict["key"], verdict["verdict"]) == (kept.keys[1], "Adopted")
     assert kept.json("show", kept.keys[1])["sha256"] == verdict["sha256"]
