@@ -18,7 +18,9 @@ def hook(world, monkeypatch):
 
 
 @pytest.mark.usefixtures("server")
-@pytest.mark.parametrize("line", ["backup", "verify --all", "scrub", "prune --max-count 1", "copy --into"])
+@pytest.mark.parametrize(
+    "line", ["backup", "verify --all", "scrub --every-days 1", "prune --max-count 1", "copy --into"]
+)
 def test_silent_prints_nothing_after_a_success(command, world, line):
     """So cron sends no mail. --quiet still prints the answer."""
     world.add(0)

@@ -175,7 +175,7 @@ def test_a_restore_with_pipes(command, world, people, piped):
     )
     assert answer.code == 0, answer.err
     assert "/dev/fd" not in answer.out
-    (undo,) = (line for line in answer.out.splitlines() if line.startswith("To undo this restore"))
+    (undo,) = (line for line in answer.out.splitlines() if line.startswith("To undo this restore, run"))
     back = shlex.split(undo.partition("bao-backup ")[2])
     for option, file in (("--identity", anna.identity), ("--token-file", token)):
         back[back.index(option) + 1] = piped(file)
