@@ -51,8 +51,8 @@ def wait_for_leader(
 ) -> Leader:
     """Ask the servers until there is a leader. From here on, `bao` waits for rate limits within this run.
 
-    Each new reason to wait is reported once. If only a person can end the wait, the hint of `advise` follows
-    at once. Shortly before the run's deadline, the wait ends with the servers' last answers. The leader is
+    Each new reason to wait is reported once. If only a person can end the wait, the hint of `advise` comes
+    with it. Shortly before the run's deadline, the wait ends with the servers' last answers. The leader is
     reported, unless it is the `known` one and answered at once.
 
     Raises LeaderError after the wait, or at once if waiting does not help.
@@ -79,11 +79,12 @@ def wait_for_leader(
             if not error.transient or waited >= allowed or out_of_time:
                 raise
             if error.why != reported:
-                reporter.report(f"waiting for a leader: {error.why} (up to {allowed:g} s{more})")
+                waiting = f"waiting for a leader: {error.why} (up to {allowed:g} s{more})"
                 reported = error.why
                 if error.refused or error.hint in REQUIRED_ACTIONS:
-                    reporter.report(advise(error))
-                    suggested = error.hint
+                    # On one line: `trigger --wait` shows only the last line of a Job's log.
+                    waiting, suggested = f"{waiting}; {advise(error)}", error.hint
+                reporter.report(waiting)
             try:
                 cancellation.wait(nap)
             except DeadlineError:  # a pause may last longer than it should

@@ -484,7 +484,7 @@ def test_only_an_active_server_takes_a_snapshot() -> None:
             site.run(bao=site.slow())
         assert hint in caught.value.hint
         # Nobody should wait five minutes to learn what to do.
-        assert caught.value.hint in site.reporter.words
+        assert any(line.endswith(caught.value.hint) for line in site.reporter.words)
         site.check(data="new", submissions=0, safety=False)
 
 
@@ -505,6 +505,7 @@ def test_new_servers_are_not_waited_for(others, gives_up, advice) -> None:
     with pytest.raises(LeaderError) as caught:
         site.run(bao=site.slow(), retry=RestoreRetryPolicy(pause=0.001, leader_wait=15))
     assert advice in caught.value.hint
+    assert any(line.startswith("waiting for a leader") and advice in line for line in site.reporter.words)
     assert (site.clock.monotonic() - begun < 15) == gives_up
 
 
