@@ -56,7 +56,7 @@ def test_a_picture_shows_nothing_of_the_machine(name: str) -> None:
     """No token, and only paths and hosts that stand for the reader's own."""
     text = "\n".join(lines_of(name))
     assert TOKEN.findall(text) == []
-    assert set(PATH.findall(text)) <= {"/backups", "/etc", "/srv"}
+    assert set(PATH.findall(text)) <= {"/backups", "/etc", "/srv", "/var"}
     assert [host for host in HOST.findall(text) if not host.endswith(".example")] == []
     assert "127.0.0.1" not in text
 

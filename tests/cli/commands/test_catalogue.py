@@ -107,7 +107,7 @@ def test_ten_thousand_backups(command: Command, world: World) -> None:
     """Every one is listed, each key whole."""
     keys = [world.add(day, proven=False, body=b"-") for day in range(10_000)]
     answer = command("list")
-    assert answer.err.startswith("10000 backups in ")
+    assert answer.err.splitlines()[-1].startswith("10000 backups in ")
     assert [row.split()[-1] for row in answer.out.splitlines()[1:]] == keys[::-1]
 
 

@@ -136,7 +136,7 @@ def test_an_engine_in_the_middle_of_its_upgrade(secrets: Secrets) -> None:
     [
         (("diff", "secert"), 1, "neither backup has a secret at this path"),
         (("diff", "secret/ap"), 1, "neither backup has a secret at this path"),
-        (("diff", "/secret/app/"), 0, ""),
+        (("diff", "/secret/app/"), 0, "no differences found"),
         (("list", "secret/ap"), 0, "warning: nothing was found under secret/ap"),
         (("list", "--namespace", "taem"), 1, "there is no namespace taem/"),
         (("get", "secret/data/app/7"), 1, "as for kv get: secret/app/7"),
@@ -146,4 +146,4 @@ def test_a_mistyped_path(secrets: Secrets, arguments: tuple[str, ...], code: int
     """It never looks like an answer."""
     answer = secrets({}, *arguments)
     assert answer.code == code
-    assert said in answer.err if said else not answer.err
+    assert said in answer.err

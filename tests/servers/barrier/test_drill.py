@@ -82,7 +82,7 @@ def test_vault_is_drilled_without_autopilot() -> None:
 @pytest.mark.parametrize("filled", CASES[:1], indirect=True, ids=["killed"])
 def test_a_killed_drill_leaves_nothing(filled: Filled, tmp_path: Path) -> None:
     """No process and no file, at whatever step it is killed."""
-    steps = ("start an empty", "load the backup", "start again", "compare its records")
+    steps = ("start an empty", "load the backup", "restart, unseal", "compare the server's")
     binary = str(program(OPENBAO).binary)
     words = ["drill", str(filled.snapshot), *filled.options, "--server-binary", binary]
     folders = [tmp_path / str(number) for number in range(len(steps))]

@@ -204,7 +204,7 @@ def test_verdict(
     proxy.set()
     if bad and not recorded():
         assert "the backup still counts as good" in output
-        (printed,) = re.findall(r"and run bao-backup (verify .*?\.snap)", output)
+        (printed,) = re.findall(r"and run bao-backup (verify .*)", answer.out + answer.err)
         assert command(*shlex.split(printed), config=None).code == 6
         assert recorded() == "damaged"
     (latest,) = run("list --latest -o json").json["backups"]

@@ -82,7 +82,7 @@ def test_every_node_denies_the_secret_after_what_the_restore_prints(
     restore = f"bao-backup restore {target} --latest {' '.join(f'--to {each}' for each in cluster.addresses)}"
     printed = run(console, f"{restore} --yes 2> asked")
     asked = run(console, "cat asked").partition("backing up the old data")[0]
-    safety = re.search(r"pre-restore-\S+\.snap", printed)[0]
+    safety = re.search(r"To undo .* --key (\w+)", printed)[1]
     former = f"bao-backup restore --find-out {target} --latest --former {safety}"
     if openbao:
         assert "need a restart, and must then be unsealed with the current unseal keys" in asked
