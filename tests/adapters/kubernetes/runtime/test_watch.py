@@ -161,7 +161,8 @@ def test_a_lost_watch_lists_by_itself(scene, answer):
             new = scene.objects.put(
                 CLUSTERS, cluster() | {"metadata": {"name": "new", "namespace": NAMESPACE}}
             )
-            await until(lambda: len(scene.open) == 3)
+            # The lost watch counts as open until the server notices its end.
+            await until(lambda: scene.opened > 3 and len(scene.open) == 3)
             assert scene.since[1:] == [new["metadata"]["resourceVersion"]]
             assert set(scene.cache.clusters) == {new["metadata"]["uid"], "u-other"}
 
