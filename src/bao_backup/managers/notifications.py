@@ -106,7 +106,7 @@ class Notifications:
         )
         if names != self._described:
             self._described = names
-            self._log.write(f"notification receivers: {names or 'none'}")
+            self._log.write(f"receivers of notifications: {names or 'none'}")
         return notifiers
 
     def _write(self, words: str, error: BaoBackupError | None) -> None:
