@@ -28,43 +28,50 @@ PYTHON ?= $(shell for each in $(BIN)/python /usr/bin/python3; do \
 SIDE_BY_SIDE = $(MAKE) --no-print-directory -j4 --output-sync=target
 PYTEST := $(BIN)/pytest -q --durations=20
 # The tests on a control plane whose pods are played by a stand-in.
-WITHOUT_NODE := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
+WITH_STAND_IN := tests/cluster/commands tests/cluster/operator tests/cluster/restores \
+  tests/cluster/install/test_rollout.py \
   $(addprefix tests/cluster/existing_operator/,test_documents.py test_later_releases.py test_moving.py)
+WITH_NODE := tests/cluster/node tests/cluster/test_harness.py
 
 # Where somebody sets it, Python compiles every module anew at each start, and tests start thousands of programs.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo test collect test-fast test-servers test-store test-cluster test-operator test-node check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
+.PHONY: demo test collect test-fast test-servers test-store test-cluster test-operator test-node test-install check watch lint bench fuzz servers format manifests site picture screenshot drawings news dist chart deb sbom sign image lock clean
 
 demo: $(INSTALLED)
 	@$(BIN)/python -m demo
 
-# All four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
+# Four parts at once, so that no core idles while tests wait. The fast ones begin while servers are installed.
+# The short fifth part takes the place of the first that ends.
 test: $(INSTALLED)
 	@$(SIDE_BY_SIDE) lint collect
-	@$(SIDE_BY_SIDE) test-fast test-servers test-operator test-node
+	@$(SIDE_BY_SIDE) test-fast test-servers test-operator test-node test-install
 
 # Compiles the tests and the source once. Otherwise each of nine processes would.
 collect: $(INSTALLED)
 	@output=$$($(BIN)/pytest -qqq --collect-only) || { echo "$$output"; exit 1; }
 
 test-fast: $(INSTALLED)
-	$(PYTEST) -m "not servers" -n 3 --dist worksteal
+	$(PYTEST) -m "not servers" -n 2 --dist worksteal
 
 # More processes than cores, since these mostly wait. Each starts servers of its own, so a file stays in one.
 test-servers: servers
-	$(PYTEST) -m servers --ignore tests/cluster -n 4 --dist loadfile --no-loadscope-reorder
+	$(PYTEST) -m servers --ignore tests/cluster -n 5 --dist loadfile --no-loadscope-reorder
 
 test-store: $(INSTALLED)
 	$(BIN)/pytest -q tests/contracts/storage --store="$$STORE"
 
-test-cluster: test-operator test-node
+test-cluster: test-operator test-node test-install
 
 test-operator: servers
-	$(PYTEST) -m servers $(WITHOUT_NODE)
+	$(PYTEST) -m servers $(WITH_STAND_IN)
 
 test-node: servers
-	$(PYTEST) -m servers tests/cluster $(addprefix --ignore ,$(WITHOUT_NODE))
+	$(PYTEST) -m servers $(WITH_NODE)
+
+# All other tests on Kubernetes: the CRDs, the chart and the manifests.
+test-install: servers
+	$(PYTEST) -m servers tests/cluster $(addprefix --ignore ,$(WITH_STAND_IN) $(WITH_NODE))
 
 check: lint
 	$(BIN)/pytest -q -m "not servers and not thorough" -n 2 --dist worksteal --faster-than 0.05
