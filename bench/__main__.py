@@ -37,10 +37,10 @@ ENOUGH = 5
 SIZES = {
     "runs": f"rounds of each comparison ({FULL.runs}; {FULL.long_runs} of long ones)",
     "times": "so many times the data in the cases backup, restore, disaster, verify and opening (1)",
-    "clusters": f"of the cases operator and page ({FULL.clusters:,})",
+    "clusters": f"of the cases operator and fleet ({FULL.clusters:,})",
     "due": "how many of the operator's clusters are due at once (1 of 10)",
     "rest": f"seconds that the operator is watched at rest ({FULL.operator.rest:g})",
-    "records": f"of the cases secrets ({FULL.records:,}) and recover ({2 * FULL.recovered:,})",
+    "secrets": f"restored in the case recover; also the revocations of pki ({FULL.recovered:,})",
 }
 
 
@@ -122,8 +122,7 @@ def _plan(options: argparse.Namespace) -> Plan:
         verify=plan.verify * times,
         operator=replace(scale, rest=options.rest or scale.rest),
         clusters=options.clusters or plan.clusters,
-        records=options.records or plan.records,
-        recovered=options.records // 2 if options.records else plan.recovered,
+        recovered=options.secrets or plan.recovered,
     )
 
 

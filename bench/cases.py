@@ -6,14 +6,12 @@ from collections.abc import Callable
 
 from bench.backup.encrypted import encrypted
 from bench.backup.speed import backup, other_servers
-from bench.catalogue import catalogue, requests
+from bench.catalogue import catalogue
 from bench.fleet import fleet
 from bench.lost_ca import lost_ca
 from bench.lost_cluster import lost_cluster
-from bench.many_secrets import many_secrets
 from bench.opening import opening
 from bench.operator.scale import operator
-from bench.page import status_page
 from bench.plan import Plan
 from bench.recovering import recovering
 from bench.replay.memory import identities, memory
@@ -37,13 +35,10 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "restore": restore,
     "disaster": lost_cluster,
     "catalogue": catalogue,
-    "requests": requests,
     "operator": lambda stage, plan: operator(stage.folder, plan.operator, stage.say),
     "verify": verify,
     "opening": opening,
-    "page": lambda stage, plan: status_page(stage.folder, plan.clusters),
     "fleet": fleet,
-    "secrets": lambda stage, plan: many_secrets(stage.folder, plan.records, plan.history, stage.say),
-    "recover": lambda stage, plan: recovering(stage.folder, plan.recovered, stage.say),
+    "recover": lambda stage, plan: recovering(stage.folder, plan, stage.say),
     "pki": lambda stage, plan: lost_ca(stage.folder, plan.recovered, stage.say),
 }

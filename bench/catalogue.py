@@ -1,4 +1,4 @@
-"""What many backups in a bucket cost: listing and pruning them, and the requests of a run."""
+"""What it costs to list and prune many backups in a bucket."""
 
 from __future__ import annotations
 
@@ -6,35 +6,28 @@ import dataclasses
 import io
 import os
 import shutil
-import statistics
 import tarfile
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from hashlib import sha256
-from itertools import pairwise
 from pathlib import Path
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import urlsplit
 
 from msgspec.structs import replace
 from tests.harness import client
-from tests.harness.proxies.calls import Call
-from tests.harness.proxies.http_proxy import FaultyProxy
-from tests.harness.proxies.relay import Seen
 from tests.harness.storage.minio import ROOT
 from tests.harness.storage.s3 import signature
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity, Receipt, Verification, encode_receipt
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
-from bench.archives import Shape
-from bench.comparison import at_least, counted, most_memory, timed
-from bench.contenders import CLUSTER, Contender, ours, ours_on
+from bench.comparison import at_least, most_memory, timed
+from bench.contenders import CLUSTER, Contender, ours_on
 from bench.places import Bucket
-from bench.plan import MIB, Plan, in_turn
+from bench.plan import Plan, in_turn
 from bench.replay.replay_server import HEALTH
 from bench.report import Section
 from bench.stage import Stage
@@ -58,17 +51,10 @@ RECEIPT = Receipt(
 )
 #: So many objects go into the store with one request.
 AT_ONCE = 2000
-#: Objects on a page of a listing.
-PAGE = 1000
-#: If so many runs delete nothing, retention is broken.
-LONGEST_CYCLE = 150
 
 CATALOGUE = """\
 S3 holds {count:,} small backups. The peers are `rclone lsf` and `rclone delete`. `prune` also reads the
 receipts that justify each deletion. Rounds of the prune: {runs}."""
-REQUESTS = """\
-A proxy counts the requests to S3 of runs that keep {kept:,} backups, up to the next run that deletes.
-Runs: {runs}. A look at a single page is a request, but no full listing."""
 
 
 def catalogue(stage: Stage, plan: Plan) -> Section:
@@ -92,42 +78,6 @@ def catalogue(stage: Stage, plan: Plan) -> Section:
     least = "The least time spreads the store's CPU time over all processors."
     return Section(
         "Listing and pruning", CATALOGUE.format(count=plan.listed, runs=len(pruned)), rows, [least]
-    )
-
-
-def requests(stage: Stage, plan: Plan) -> Section:
-    """One cycle of the steady state: from just after a deletion to the end of the next one."""
-    bucket = Catalogue(stage, plan.kept)
-    bucket.fill("", range(plan.kept))
-    runs: list[list[Seen]] = []
-    with (
-        stage.replay(stage.archive(Shape(MIB))) as server,
-        FaultyProxy(stage.target.url, stage.authority) as proxy,
-    ):
-        place, source = dataclasses.replace(stage.target, url=proxy.url), stage.source(server)
-        oldest, _ = next(_backup("", plan.kept))
-        while place.minio.root.keys_in(place.bucket, oldest):
-            if len(runs) == LONGEST_CYCLE:
-                raise ContenderError(f"{len(runs)} runs deleted no backup")
-            mark = len(proxy.seen)
-            stage.run(ours(source, place, "", RetentionPolicy(max_count=plan.kept)))
-            runs.append(proxy.seen[mark:])
-    rows = [
-        counted("full listings in a run", max(_full_listings(run, 2 * plan.kept) for run in runs), 2),
-        counted("requests of a run, on average", round(statistics.mean(map(len, runs)))),
-        counted("requests of the run that deletes", len(runs[-1])),
-    ]
-    return Section("Requests in steady state", REQUESTS.format(kept=plan.kept, runs=len(runs)), rows)
-
-
-def _full_listings(run: list[Seen], objects: int) -> int:
-    """How often a run listed a folder of so many objects from its beginning, and went on past one page."""
-    queries = [parse_qs(urlsplit(each.target).query) for each in run if each.call is Call.LIST]
-    pages = [each for each in queries if f"{CLUSTER}/".startswith(each.get("prefix", [""])[0])]
-    return sum(
-        not {"continuation-token", "start-after"} & set(page)
-        and (objects <= PAGE or "continuation-token" in following)
-        for page, following in pairwise([*pages, {}])
     )
 
 

@@ -15,9 +15,6 @@ The peer is a common tool that does the same work, or part of it. Both share the
 Their order alternates, and each output is deleted and the disk synced before the next start. A time is the
 median of the rounds, with their range in parentheses, and a ratio divides the row's two medians.
 Overlapping ranges show no clear difference. A time without a range comes from one run."""
-FIXED_ORDER = """\
-Sections marked "fixed order" were not measured that way: the order never changed, nothing was synced, and no
-range was kept. They are rough, so they have no ratios."""
 
 
 def document(sections: Mapping[str, Section]) -> str:
@@ -28,7 +25,6 @@ def document(sections: Mapping[str, Section]) -> str:
         "\n".join(f"- {each.summary}" for each in found if each.summary),
         "## Method",
         METHOD,
-        FIXED_ORDER if any(each.conditions.fixed_order for each in found) else "",
         "\n".join(_conditions(list(found))),
         *map(_for_users, found),
     ]
@@ -55,12 +51,8 @@ def verdict(sections: Mapping[str, Section]) -> str:
 
 
 def _for_users(section: Section) -> str:
-    taken = section.conditions
     lines = [HEADINGS, *(_cells(row) for row in section.rows if row.for_users)]
-    if taken.fixed_order:
-        lines = [line[:-1] for line in lines]
-    mark = f" *Version {taken.version}, fixed order.*" if taken.fixed_order else ""
-    return f"## {section.title}\n\n{section.meaning}{mark}\n\n{_table(lines)}"
+    return f"## {section.title}\n\n{section.meaning}\n\n{_table(lines)}"
 
 
 def _conditions(sections: Sequence[Section]) -> Iterator[str]:
@@ -71,7 +63,7 @@ def _conditions(sections: Sequence[Section]) -> Iterator[str]:
     for (machine, programs), runs in machines.items():
         yield f"- Machine: {machine}. {programs}."
         for taken, own in runs.items():
-            which = "fixed order" if taken.fixed_order else "; ".join(each.title for each in own)
+            which = "; ".join(section.title for section in own)
             yield (
                 f"- `{taken.command}` on {taken.day}, version {taken.version} ({which}). "
                 f"Other programs used at most {max(each.busy for each in own):.1f} cores before a case."

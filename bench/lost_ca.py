@@ -15,7 +15,7 @@ from tests.harness.openbao.server_program import OPENBAO, program
 from bao_backup.flows.catalog.concurrent import CONCURRENCY
 from bench.comparison import most_memory, timed
 from bench.contenders import PROGRAM
-from bench.many_secrets import PEAK_LIMIT
+from bench.recovering import PEAK_LIMIT
 from bench.report import Section
 from bench.usage.figures import ContenderError, Pair, Usage, measure
 

@@ -25,7 +25,8 @@ from bench.stage import Stage
 from bench.usage.figures import Pair, processor
 
 MEANING = """\
-`prove` decrypts every entry of 1 KiB in {size}. The peer, `inspect`, reads the file without keys."""
+`prove` decrypts every entry of 1 KiB in {size}. The peer, `inspect`, reads the file without keys.
+Rounds: {runs}."""
 #: Beyond this a larger snapshot would need a larger machine.
 PEAK_LIMIT = 120
 _AES = load_aes_gcm()
@@ -107,4 +108,5 @@ def opening(stage: Stage, plan: Plan) -> Section:
         replace(timed("CPU time without AES-GCM", own, 1.3, processor), for_users=False),
         most_memory("peak memory", (pair.ours for pair in pairs), PEAK_LIMIT),
     ]
-    return Section("Opening with keys", MEANING.format(size=size_in_words(plan.verify)), rows)
+    meaning = MEANING.format(size=size_in_words(plan.verify), runs=len(pairs))
+    return Section("Opening with keys", meaning, rows)

@@ -67,7 +67,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     restores: tuple[Load, ...]
     #: The backups that are restored into three empty nodes.
     lost_clusters: tuple[Load, ...]
-    #: How many backups are listed and pruned, and how many a run's retention keeps.
+    #: How many backups are listed and pruned, and how many a secondary target already has.
     listed: int
     kept: int
     #: The snapshot that fills a run's buffers, and a much larger one.
@@ -76,11 +76,8 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     #: The snapshot that is verified, and the one that is opened.
     verify: int
     operator: Scale
-    #: How many clusters the status page shows.
+    #: The size of the fleet whose health is checked.
     clusters: int
-    #: The records of a backup whose secrets are read, and the backups of a history.
-    records: int
-    history: int
     #: The secrets that are restored.
     recovered: int
     #: Whether a failing store and Raft get short timeouts in place of their default ones.
@@ -110,8 +107,6 @@ FULL = Plan(
     verify=512 * MIB,
     operator=Scale(clusters=10_000, due=1_000, rest=30, run=30, restarts=3),
     clusters=10_000,
-    records=100_000,
-    history=30,
     recovered=10_000,
 )
 #: For the test that the program runs: seconds, and figures that say little.
@@ -129,7 +124,5 @@ QUICK = Plan(
     verify=4 * MIB,
     operator=Scale(clusters=60, due=20, rest=2, run=1),
     clusters=120,
-    records=2_000,
-    history=2,
     recovered=100,
 )

@@ -40,8 +40,6 @@ class Conditions:
     version: str = ""
     #: The versions of servers and peers.
     programs: str = ""
-    #: Stored figures whose rounds neither alternated nor synced. No case measures that way.
-    fixed_order: bool = False
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,8 @@ from bench.plan import Plan
 from bench.report import Section, size_in_words
 from bench.stage import KEY, Stage
 
-MEANING = "`verify` checks every checksum of a backup in S3. The peer is `rclone cat | sha256sum`."
+MEANING = """\
+`verify` checks every checksum of a backup in S3. The peer is `rclone cat | sha256sum`. Rounds: {runs}."""
 
 
 def verify(stage: Stage, plan: Plan) -> Section:
@@ -20,4 +21,4 @@ def verify(stage: Stage, plan: Plan) -> Section:
     peer = rclone_to_sum(stage.target, KEY, stage.rclone)
     pairs = plan.pairs(lambda: stage.run(mine), lambda: stage.run(peer))
     rows = [timed(size_in_words(plan.verify), pairs), most_memory("peak memory", (p.ours for p in pairs))]
-    return Section("Verifying", MEANING, rows)
+    return Section("Verifying", MEANING.format(runs=len(pairs)), rows)

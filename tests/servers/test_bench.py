@@ -27,8 +27,8 @@ TREE = Path(__file__).resolve().parents[2]
 #: The cases of each test. All in one test could exceed its time limit on a busy machine.
 GROUPS = {
     "real": ("backup", "encrypted", "servers", "restore"),
-    "replayed": ("catalogue", "requests", "memory", "identities", "start", "verify"),
-    "files": ("page", "fleet", "secrets", "recover", "pki"),
+    "replayed": ("catalogue", "memory", "identities", "start", "verify"),
+    "files": ("fleet", "recover", "pki"),
     "disaster": ("disaster",),
     "operator": ("operator",),
     "targets": ("targets",),
@@ -91,8 +91,6 @@ def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
     """Memory has a bound: a run holds only a few parts of a snapshot, and one cloud's library."""
     found = measured(tmp_path, "replayed")
     assert targets(found["catalogue"]) == [None, 1.5, 90]
-    listings, mean, most = (row["value"] for row in found["requests"]["rows"].values())
-    assert 0 < listings < mean <= most
     assert targets(found["memory"]) == [90] * 4
     assert found["memory"]["rows"]["S3, 256 MiB"]["value"] < 110
     assert [row["value"] <= row["target"] == 130 for row in found["identities"]["rows"].values()] == [
@@ -100,15 +98,13 @@ def test_cases_with_a_replayed_snapshot(tmp_path: Path) -> None:
     ] * 3
 
 
-def test_secrets_and_the_status_page(tmp_path: Path) -> None:
+def test_a_fleet_and_restored_secrets(tmp_path: Path) -> None:
     """The cases themselves check each answer, and what the server has afterwards."""
     found = measured(tmp_path, "files")
-    assert targets(found["page"]) == [None, 300, 300, 300]
     assert targets(found["fleet"]) == [5, 25]
-    assert targets(found["secrets"]) == [None, None, 1.2, 1.2, None, 150]
     assert targets(found["recover"]) == [0.1, 150]
     assert targets(found["pki"]) == [None, 3, 150]
-    assert 0 < found["secrets"]["rows"]["peak memory"]["value"] < 150
+    assert 0 < found["recover"]["rows"]["peak memory"]["value"] < 150
 
 
 def test_the_operator_at_scale(tmp_path: Path) -> None:
@@ -133,9 +129,9 @@ def test_every_case_is_tested() -> None:
 
 def test_a_failed_case_loses_no_other(tmp_path: Path) -> None:
     """It is named, the exit status is 1, and only the measured case changes on the page."""
-    # Too few clusters for the one that the case asks for.
-    done = updated(tmp_path, "--clusters", "1", "page", "opening")
-    assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "bench: no figures of page")
+    # A tenth of one cluster is none, and `health` refuses an empty file.
+    done = updated(tmp_path, "--clusters", "1", "fleet", "opening")
+    assert (done.returncode, done.stderr.splitlines()[-1]) == (1, "bench: no figures of fleet")
     before, after = stored(), stored(tmp_path)
     assert [name for name in after if after[name] != before.get(name)] == ["opening"]
     assert [row.target for row in after["opening"].rows] == [None, 1.3, 120]
