@@ -65,6 +65,7 @@ OPTION_HINTS = {
     },
     ("-v", "-V"): {"--version": "for the version, run bao-backup version"},
 }
+_BACKUP_FIRST = "name the backup first, then the path, as in: latest secret/app"
 _UNKNOWN_COMMAND = re.compile(r"No such command '([^']*)'")
 
 
@@ -80,6 +81,8 @@ def explain_habit(error: click.ClickException) -> tuple[str, str] | None:
         return None
     if isinstance(error, click.NoSuchOption) and (hint := _option_hint(error.option_name, context.command)):
         return f"No such option {error.option_name!r}.", hint
+    if _lacks_path_after_backup(error, context):
+        return error.format_message(), _BACKUP_FIRST
     typed = _unknown_command(error, context)
     hint = next((hint for names, hint in COMMAND_HINTS.items() if typed in names), "")
     return (f"No such command {typed!r}.", hint) if hint else None
@@ -90,6 +93,12 @@ def _option_hint(typed: str, command: click.Command) -> str:
     own = {*options_by_name(command), *arguments}
     hints = next((hints for names, hints in OPTION_HINTS.items() if typed in names), {})
     return next((hint for needed, hint in hints.items() if needed in own), "")
+
+
+def _lacks_path_after_backup(error: click.ClickException, context: click.Context) -> bool:
+    """As in `secrets get secret/app`, after `vault kv get`: the only argument counts as the backup."""
+    missing = error.param if isinstance(error, click.MissingParameter) else None
+    return missing is not None and missing.name == "path" and "what" in context.params
 
 
 def _unknown_command(error: click.ClickException, context: click.Context) -> str:
