@@ -135,7 +135,7 @@ spec:
     trustedKeys:                  # default: every receipt counts; with keys, only backups that one of them signed
       # what `bao-backup key generate` prints
       - publicKey: MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE=
-        notAfter: 2027-12-31T00:00:00Z  # default: for ever; notBefore likewise
+        notAfter: 2027-12-31T00:00:00Z  # default: forever; notBefore likewise
     auth:
       method: approle             # or token, jwt, kubernetes, userpass, ldap, cert, aws, azure, gcp
       mountPath: approle          # default: jwt-operator for jwt, else the name of the method

@@ -64,7 +64,7 @@ def test_show_and_report_say_who_and_why(command, keys):
     """Also for the older backup that a mark holds, and for a backup from before the report's time."""
     command("pin", keys[0], "--reason", "audit <b>2026")
     for text in (command("show", keys[0]).out, command("report", "--since", "1h").out):
-        assert f"for ever, by {current_user()}, at " in text
+        assert f"forever, by {current_user()}, at " in text
         assert "audit <b>2026" in text
         assert "lost 37 of 40 entries since" in text
     assert "audit &lt;b&gt;2026" in command("report", "-o", "html").out

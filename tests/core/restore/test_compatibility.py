@@ -358,7 +358,7 @@ SAFETY: dict[str, tuple[bool, Capabilities, tuple[Node, ...], Safety | None, str
         Safety.NONE,
         "https://a:8200 is not initialised",
     ),
-    "no node": (True, READ, (), Safety.NONE, "no node answers"),
+    "no node": (True, READ, (), Safety.NONE, "no node responds"),
 }
 
 

@@ -89,7 +89,7 @@ def test_restored_data_is_announced_before_the_leader_has_settled() -> None:
     site.run()
     [(data, before)] = seen
     assert data == "old"
-    assert "no leader answers" in before
+    assert "no leader responds" in before
 
 
 def test_restored_data_is_announced_if_only_the_login_waited_for_it() -> None:

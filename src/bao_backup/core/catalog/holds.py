@@ -93,7 +93,7 @@ class Hold(Value, frozen=True, kw_only=True, omit_defaults=False):
     @property
     def words(self) -> str:
         """Until when, who, since when and why."""
-        end = "for ever" if self.until == FOREVER else self.until and f"until {time_in_words(self.until)}"
+        end = "forever" if self.until == FOREVER else self.until and f"until {time_in_words(self.until)}"
         return _sentence(end or "", self.by, self.time, self.reason)
 
 

@@ -20,7 +20,7 @@ def _newest_of_each(units: str) -> Meta:
 
 
 class ClassRetention(DocumentPart, frozen=True, kw_only=True):
-    """How long one class of backups is kept. Without a rule, backups are kept for ever."""
+    """How long one class of backups is kept. Without a rule, backups are kept forever."""
 
     max_count: Annotated[
         _Count,

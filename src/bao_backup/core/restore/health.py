@@ -138,7 +138,7 @@ def assess(submitted: Submitted, samples: Sequence[HealthSample]) -> Assessment:
         where = f"{newest.leader_address} leads, which is not among the given addresses"
         return Assessment(Stability.SETTLED, where, complete=True)
     if leader is None:
-        return Assessment(Stability.NOT_YET, f"no leader answers ({newest.describe()})")
+        return Assessment(Stability.NOT_YET, f"no leader responds ({newest.describe()})")
 
     if not _led_by(samples, SETTLED_SAMPLES, leader):
         return Assessment(Stability.NOT_YET, f"{leader.address} leads, and is still loading the snapshot")

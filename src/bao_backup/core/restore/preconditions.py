@@ -75,7 +75,7 @@ def decide_safety(
     if not wanted:
         return SafetyDecision(Safety.NONE, (NO_SAFETY_BACKUP,))
     if not any(node.state is NodeState.ACTIVE for node in nodes):
-        said = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node answers"
+        said = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node responds"
         return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {said}",))
     if capabilities is not None and not capabilities.get(SNAPSHOT_PATH, frozenset()) & {"read", "root"}:
         raise SafetyBackupError(

@@ -25,7 +25,7 @@ from bao_backup.core.snapshot.contents import Server
 from bao_backup.core.snapshot.inventory import version_order
 
 _FIRST_VERSION = (2, 5)
-_STALE = "answer with the policies, mounts and identities from before the restore"
+_STALE = "use the policies, mounts and identities from before the restore"
 _OLD_KEY = (
     "after another cluster's backup the running nodes may keep their former Raft TLS key, which cuts them off"
     " from every node that starts later"

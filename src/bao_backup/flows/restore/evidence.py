@@ -182,7 +182,7 @@ class EvidenceGatherer:
             try:
                 found = self._server.bao.has_marker(leader)
             except BaoBackupError as error:
-                return Evidence(origin=DataOrigin.UNKNOWN, text=f"does not answer ({error.why})")
+                return Evidence(origin=DataOrigin.UNKNOWN, text=f"does not respond ({error.why})")
         return evidence_of_marker(sample, found=found)
 
     def _log_in(self, leader: Leader) -> None:
