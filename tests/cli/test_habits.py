@@ -24,6 +24,7 @@ from bao_backup.core.health.finding import Code, found
         ("secrets snapshots", "no such command 'snapshots'", "see bao-backup secrets --help"),
         ("list --repo x", "no such option '--repo'", "use --target"),
         ("list -n a", "no such option '-n'", "use --cluster NAMESPACE/NAME"),
+        ("list --kubernetes", "no such option '--kubernetes'", "give --target"),
         ("status -n a", "no such option '-n'", "use --namespace"),
         ("status -c a.yaml", "no such option '-c'", "needs no configuration"),
         ("trigger --cluster a", "no such option '--cluster'", "as an argument"),

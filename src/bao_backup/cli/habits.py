@@ -50,6 +50,9 @@ OPTION_HINTS = {
         "--all-clusters": "use --all-clusters",
         "--namespace": "all namespaces are shown by default",
     },
+    ("--kubernetes", "--kubeconfig"): {
+        "--target": "this command reads the storage itself: give --target with the cluster's bucket URL",
+    },
     ("--token",): {"--token-file": "set BAO_TOKEN or use --token-file: other users can see arguments"},
     ("--keep-within",): {"--max-age": "use --max-age, and try --dry-run first: rules combine differently"},
     ("--read-data",): {"--target": "to read every backup again, run bao-backup verify --all"},

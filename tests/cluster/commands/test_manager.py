@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from tests.cli.world import CONFIGURING, Answer
-from tests.cluster.operator.site import Site
+from tests.cluster.operator.site import ACCOUNT, Site
 from tests.harness import forks
 from tests.harness.kubernetes.kubeconfig import write
 from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, Hangs, SaysNothing
@@ -256,6 +256,16 @@ def test_a_status_for_programs(site: Site) -> None:
     assert [event["reason"] for event in seen["events"]][-1] == "BackupCompleted"
     assert len(seen["events"]) == 2
     assert [event["message"] for event in seen["events"]] == [each["message"] for each in told[-2:]]
+
+
+def test_a_status_without_clusters_or_access_names_the_next_step(site: Site, tmp_path: Path) -> None:
+    """The manager's account has rights in one namespace only."""
+    limited = site.plane.service_account_kubeconfig(ACCOUNT, site.namespace)
+    assert "with --namespace" in command("status", "--kubernetes", kubeconfig=limited).complaint
+    empty = command("status", "--kubernetes", "--namespace", site.namespace, kubeconfig=limited)
+    assert (empty.code, "no clusters found" in empty.err) == (0, True)
+    expired = write(tmp_path / "config", site.plane.url, site.plane.ca_file, "expired")
+    assert "log in again" in command("status", "--kubernetes", kubeconfig=expired).complaint
 
 
 def test_events_of_one_second_keep_their_order(site: Site) -> None:

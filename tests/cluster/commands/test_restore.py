@@ -7,14 +7,17 @@ import signal
 import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Any
 
 import pytest
 from tests.cli.world import Answer, plain_environment
+from tests.cluster.commands.test_credentials import Desk
 from tests.cluster.commands.test_manager import command, status
 from tests.cluster.operator.site import CLUSTERS, RESTORES, Site
 from tests.cluster.restores.site import ask_for_restore, is_under_way, restore_jobs, until_phase
 from tests.harness.kubernetes import pod_fates
+from tests.harness.kubernetes.api_request import Match
 
 pytestmark = pytest.mark.servers
 
@@ -108,6 +111,7 @@ REFUSED = {
         ("--latest", "--yes", "--target-name", "far"),
         "--target-name: expected one of primary",
     ),
+    "another store": (("--key", f"s3://offsite/NAMESPACE/bao/{KEY}", "--yes"), "the URL names s3://offsite"),
     "no time": (("--before", "soon", "--yes"), "soon"),
     "an empty expectation": (("--latest", "--yes", "--expect-sha256", ""), "--expect-sha256"),
     "no digest": (("--latest", "--yes", "--expect-sha256", "12"), "hex digits; correct --expect-sha256"),
@@ -119,7 +123,7 @@ def test_what_is_refused_makes_no_document(site: Site) -> None:
     """The error comes before a document is created."""
     add(site)
     for options, why in REFUSED.values():
-        answer = restore(site, *options)
+        answer = restore(site, *(word.replace("NAMESPACE", site.namespace) for word in options))
         assert (answer.code, answer.out) == (1, ""), options
         assert why in answer.complaint
     answer = restore(site, "--latest", "--yes", name="other")
@@ -157,6 +161,38 @@ def test_a_signal_ends_the_command_and_not_the_restore(site: Site) -> None:
         assert said.endswith("do not run it again\n")
         site.node.decide(site.namespace, "bao", pod_fates.Succeeds())
         until_phase(site, name, "Completed")
+
+
+def test_a_login_that_expires_leaves_the_outcome_unknown(site: Site, tmp_path: Path) -> None:
+    """The restore goes on, so the command must not report a failure. It outlasts a server error."""
+    add(site)
+    site.bind(site.namespace, {("openbao.org", "openbaorestores", "create")})
+    proxy, following = site.new_proxy(), Match("GET", "openbaorestores", where=lambda seen: bool(seen.name))
+    proxy.answer(following, 503)
+    proxy.answer(following, 401, times=None)
+    words = ("restore", "--kubernetes", "--cluster", f"{site.namespace}/bao", "--latest", "--yes")
+    with site.managed():
+        answer = command(*words, kubeconfig=proxy.kubeconfig(tmp_path / "config"))
+        (document,) = documents(site)
+        until_phase(site, document["metadata"]["name"], "Completed")
+    assert (answer.code, "returned 503" in answer.err) == (9, False), answer.err
+    assert f"To follow it, run: kubectl -n {site.namespace} get obrestore" in answer.err
+    assert answer.err.endswith("do not run it again\n")
+
+
+def test_a_login_program_runs_once_for_a_command(site: Site, tmp_path: Path) -> None:
+    """It may ask for a code each time."""
+    add(site)
+    desk = Desk(site.plane, tmp_path)
+    desk.write("program's certificate", "somebody")
+    (tmp_path / "login").write_text(f"#!/bin/sh\necho enter the code >&2\ncat {tmp_path}/answer\n")
+    restoring = ("restore", "--cluster", f"{site.namespace}/bao", "1a2b", "--dry-run")
+    with site.managed():
+        answers = [
+            command(*words, "--kubernetes", kubeconfig=desk.config) for words in (["status"], restoring)
+        ]
+    assert [(answer.code, answer.err.count("enter the code")) for answer in answers] == [(0, 1)] * 2
+    assert "the one whose ID starts with 1a2b" in answers[1].err
 
 
 def test_what_the_status_shows_of_restores(site: Site) -> None:

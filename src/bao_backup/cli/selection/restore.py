@@ -25,6 +25,7 @@ from bao_backup.core.catalog.spellings import backup_path, key_in
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.resolve.local import settings_from_document, settings_of_copy
 from bao_backup.core.resolve.overrides import server_with
@@ -190,7 +191,23 @@ def deadline_of(choice: RestoreChoice) -> timedelta:
     return deadline
 
 
-def _backup_choice(choice: RestoreChoice, prefix: str) -> BackupChoice:
+def refuse_other_store(typed: str, target: Target, prefix: str) -> None:
+    """Raise ConfigurationError for the URL of the cluster's backup in a store other than `target`.
+
+    The restore would read the copy in `target`, which may be the one that the user distrusts.
+    """
+    folder = backup_path(typed).rpartition("/")[0]
+    store = target.bucket if target.provider.facts.remote else target.path.strip("/")
+    if "://" in folder and folder.endswith(f"/{prefix}") and not folder.endswith(f"/{store}/{prefix}"):
+        why = f"the URL names {folder.removesuffix(f'/{prefix}')}, but the restore reads another target"
+        hint = "select that target with --target-name NAME or --target URL, or give only the backup's ID"
+        raise ConfigurationError(DOING, why, hint=hint)
+
+
+def _backup_choice(choice: RestoreChoice, place: BackupLocation | None) -> BackupChoice:
+    prefix = "" if place is None else place.prefix
+    if place is not None:
+        refuse_other_store(choice.key, place.target, prefix)
     before = parse_moment(choice.before, datetime.now(UTC)) if choice.before else None
     key = key_in(prefix, choice.key) if choice.key else ""
     chosen = BackupChoice(
@@ -235,7 +252,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         name=run.name,
         uid=run.uid,
         bao=_for_restores(document, run, choice),
-        choice=_backup_choice(choice, place.prefix),
+        choice=_backup_choice(choice, place),
         source=None if choice.file is not None else place,
         other_sources=_other_sources(document, run, secrets)
         if place is own and not source.target_name
@@ -325,7 +342,7 @@ def _without_document(source: ClusterSelection, choice: RestoreChoice) -> Restor
         namespace=namespace,
         name=name,
         bao=_bao(choice),
-        choice=_backup_choice(choice, place.prefix if place is not None else ""),
+        choice=_backup_choice(choice, place),
         source=None if choice.file is not None else place,
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,

@@ -12,6 +12,7 @@ from tests.harness.kubernetes.api_rules import failure
 from bao_backup.adapters.kubernetes.api.client import (
     CLUSTERS,
     EVENTS,
+    EXPIRED_HINT,
     JOBS,
     LEASES,
     LONGEST_ANSWER,
@@ -88,13 +89,11 @@ BODIES: list[tuple[bytes | str | None, str | None]] = [
 @pytest.mark.parametrize(("code", "kind", "transient"), CODES)
 def test_the_code_decides_the_error(code: int, kind: type[KubernetesError], transient: bool) -> None:
     """Whatever the body is. The message contains the API server's text."""
+    hint = EXPIRED_HINT if code == 401 else kind.default_hint
     for body, said in BODIES:
         error = translate(DOING, code, body)
         assert (type(error), error.transient, error.exit_code) == (kind, transient, 1), body
-        assert (
-            error.message
-            == f"cannot {DOING}: {said or f'the API server returned {code}'}; {kind.default_hint}"
-        )
+        assert error.message == f"cannot {DOING}: {said or f'the API server returned {code}'}; {hint}"
 
 
 def test_a_long_answer_is_cut() -> None:

@@ -60,6 +60,7 @@ def test_a_prompt_is_shown_before_the_program_waits():
         (program(f"echo '{credential({'clientKeyData': SECRET})}'"), "neither a token nor"),
         (program(f"echo '{credential({})}'"), "neither a token nor"),
         (program("true", interactiveMode="Always"), "requires a terminal"),
+        (program("", command="no-such-login", installHint="see the wiki"), "is not installed: see the wiki"),
         ({"command": "true"}, "has no apiVersion"),
     ],
 )

@@ -411,6 +411,29 @@ def test_another_target_than_the_documents(site: RestoreWorld, tmp_path: Path) -
     assert len(site.safety_keys()) == 1
 
 
+def test_a_url_is_never_swapped_for_the_copy_in_another_store(site: RestoreWorld) -> None:
+    """Whoever names the offsite copy may distrust the primary target."""
+    for store in ("s3://offsite", f"file://{site.world.folder}/offsite"):
+        answer = site.command("restore", f"{store}/{site.key}", "--yes")
+        assert (answer.code, site.safety_keys()) == (1, [])
+        assert f"the URL names {store}, but the restore reads another target" in answer.complaint
+    url = f"file://{site.world.target}/{site.key}"
+    assert (
+        site.command(
+            "restore",
+            url,
+            "--to",
+            site.server.address,
+            "--dry-run",
+            "--token-file",
+            str(site.token()),
+            config=None,
+        ).code
+        == 0
+    )
+    assert (site.command("restore", url, "--yes").code, site.data) == (0, {"x": OLD})
+
+
 def test_the_documents_role_for_restores(site: RestoreWorld) -> None:
     """A JWT login uses the cluster's role for restores, if there is one."""
     document = site.world.document()

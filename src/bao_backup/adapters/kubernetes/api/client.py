@@ -65,6 +65,7 @@ DEFINITIONS = ("apiextensions.k8s.io/v1", "customresourcedefinitions")
 
 Kind = tuple[str, str]
 
+EXPIRED_HINT = "the credentials are invalid or have expired: log in again, or renew them"
 _ERRORS: Mapping[int, type[KubernetesError]] = {
     401: KubernetesDeniedError,
     403: KubernetesDeniedError,
@@ -287,7 +288,17 @@ def translate(doing: str, status: int, body: bytes | str | None) -> KubernetesEr
         kind = KubernetesTerminatingError
     fields = ", ".join(cause.field for cause in causes if cause.field not in answer.message)
     words = " ".join(part for part in (one_line(answer.message), f"({fields})" if fields else "") if part)
-    return kind(doing, (words or f"the API server returned {status}")[:LONGEST_ANSWER])
+    why = (words or f"the API server returned {status}")[:LONGEST_ANSWER]
+    return kind(doing, why, hint=_hint_for(status, answer.message))
+
+
+def _hint_for(status: int, message: str) -> str | None:
+    """The next step where the error type's own would mislead."""
+    if status == HTTPStatus.UNAUTHORIZED:
+        return EXPIRED_HINT
+    if f'cannot list resource "{CLUSTERS[1]}"' in message and message.endswith("at the cluster scope"):
+        return "grant access to all namespaces, or name those that are allowed with --namespace"
+    return None
 
 
 class _Cause(msgspec.Struct):

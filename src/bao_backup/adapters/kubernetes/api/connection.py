@@ -65,6 +65,14 @@ def open_client(configuration: Configuration) -> ApiClient:
     return client
 
 
+def login_by_program(client: ApiClient) -> Login | None:
+    """The client's current connection, if a login program gave its credentials."""
+    transport: object = client.rest_client
+    if isinstance(transport, RenewingTransport) and transport.login.by_program:
+        return transport.login
+    return None
+
+
 def context_namespace(configuration: Configuration) -> str:
     """The namespace that kubectl would use: that of the context, or else of this pod."""
     return configuration.namespace if isinstance(configuration, Login) else own_namespace()

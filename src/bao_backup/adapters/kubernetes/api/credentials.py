@@ -66,6 +66,11 @@ class RenewingTransport:
         self._read_at, self._renewed_at = time.monotonic(), -inf
         self._renewal: asyncio.Task[None] | None = None
 
+    @property
+    def login(self) -> Login:
+        """The credentials in use."""
+        return self._login
+
     async def request(
         self, method: str, url: str, query: Any, headers: dict[str, str], **options: Any
     ) -> Any:

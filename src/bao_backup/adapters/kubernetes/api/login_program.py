@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import shutil
 from base64 import b64encode
 from collections.abc import Mapping
 from contextlib import suppress
@@ -31,7 +32,7 @@ async def run_login_program(program: Mapping[str, Any]) -> dict[str, str]:
         if not program.get(field):
             raise ConfigException(f"the exec plugin has no {field}")
     name, mode = str(program["command"]), program.get("interactiveMode") or "IfAvailable"
-    interactive = mode != "Never" and os.isatty(0) and os.isatty(2)
+    interactive = mode != "Never" and os.isatty(0)
     if mode == "Always" and not interactive:
         raise ConfigException(f"the exec plugin {name} requires a terminal (interactiveMode: Always)")
     request = {
@@ -40,6 +41,8 @@ async def run_login_program(program: Mapping[str, Any]) -> dict[str, str]:
         "spec": {"interactive": interactive},
     }
     variables = {str(entry["name"]): str(entry["value"]) for entry in program.get("env") or ()}
+    if (install := program.get("installHint")) and shutil.which(name) is None:
+        raise ConfigException(f"the exec plugin {name} is not installed: {install}")
     process = await asyncio.create_subprocess_exec(
         name,
         *map(str, program.get("args") or ()),

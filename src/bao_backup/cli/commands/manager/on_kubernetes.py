@@ -10,8 +10,15 @@ from datetime import UTC, datetime
 from itertools import count
 from typing import TypeVar
 
+import click
+
 from bao_backup.adapters.kubernetes.api.client import EVENTS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.connection import connect, context_namespace, open_client
+from bao_backup.adapters.kubernetes.api.connection import (
+    connect,
+    context_namespace,
+    login_by_program,
+    open_client,
+)
 from bao_backup.adapters.kubernetes.api.names import GATE, GATE_ENDED, TRIGGER
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.reading import (
@@ -71,7 +78,11 @@ def clusters(manager: ManagerSelection, namespaces: Sequence[str]) -> list[Cache
 
 def namespace_of_context(manager: ManagerSelection) -> str:
     """The namespace that kubectl would use. Empty if none is set."""
-    return context_namespace(asyncio.run(connect(manager.kubeconfig, manager.context)))
+
+    async def ask(api: KubernetesApi) -> str:
+        return api.namespace
+
+    return with_api(manager, ask)
 
 
 def restores(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedRestore]:
@@ -270,10 +281,16 @@ def _describe(body: Json) -> EventRow:
 
 def with_api(manager: ManagerSelection, ask: Callable[[KubernetesApi], Awaitable[T]]) -> T:
     """Call `ask` with a client of the selected API server, and return its result."""
+    # A login program may prompt, so the whole command shares its credentials.
+    context = click.get_current_context(silent=True)
+    logins = context.meta.setdefault("bao_backup.logins", {}) if context else {}
 
     async def call() -> T:
-        connection = await connect(manager.kubeconfig, manager.context)
+        connection = logins.get(manager) or await connect(manager.kubeconfig, manager.context)
         async with open_client(connection) as client:
-            return await ask(KubernetesApi(client, namespace=context_namespace(connection)))
+            try:
+                return await ask(KubernetesApi(client, namespace=context_namespace(connection)))
+            finally:
+                logins[manager] = login_by_program(client)
 
     return asyncio.run(call())

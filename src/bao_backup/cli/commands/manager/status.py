@@ -159,6 +159,8 @@ def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
     columns = ("CLUSTER", "STATE", "LAST BACKUP", "SIZE", "FAILURES", "NEXT", "WHY")
     rows = (_row(each, findings.get(each[:2], ()), report.fleet) for each in report.clusters)
     print_table(columns, rows, right=("SIZE", "FAILURES"), text="WHY", optional=("SIZE", "FAILURES"))
+    if not report.clusters and report.running is None:
+        click.echo("no clusters found; kubectl get baoc -A lists those of all namespaces", err=True)
     targets = [
         (f"{each.namespace}/{each.name}", *_target_row(target, now))
         for each in report.clusters

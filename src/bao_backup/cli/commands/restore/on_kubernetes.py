@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
 from datetime import UTC, datetime, timedelta
 from math import ceil
 from typing import Any, NamedTuple
@@ -26,16 +25,22 @@ from bao_backup.cli.commands.restore.kubernetes_text import (
 from bao_backup.cli.commands.restore.text import pair_in_words, question_for
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
-from bao_backup.cli.selection.restore import DOING, RestoreChoice, check_choice, deadline_of
+from bao_backup.cli.selection.restore import (
+    DOING,
+    RestoreChoice,
+    check_choice,
+    deadline_of,
+    refuse_other_store,
+)
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.catalog.spellings import key_in
+from bao_backup.core.catalog.spellings import is_id, key_in
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus, parse_restore
 from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_of` finds their reasons
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
-from bao_backup.core.errors.kubernetes import KubernetesMissingError, KubernetesUnreachableError
+from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesMissingError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.warnings import warnings_of
@@ -44,6 +49,7 @@ from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP
 from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
 from bao_backup.core.restore.terms import as_options
 from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED
+from bao_backup.core.run.tasks import document_at
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal
@@ -148,7 +154,7 @@ def document_of(
         "spec": {
             "cluster": names.name,
             "source": {
-                **_which(cluster, choice, now),
+                **_which(cluster, choice, now, target),
                 **{name: value for name, value in expected.items() if value},
             },
             **({"identitySecretRef": {"name": choice.identity_secret}} if choice.identity_secret else {}),
@@ -183,7 +189,7 @@ def _as_option(problem: Problem) -> Problem:
     return Problem(option, "expected 64 hex digits" if option == "--expect-sha256" else problem.expected)
 
 
-def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -> Json:
+def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None) -> Json:
     names, backup = cluster.metadata, cluster.spec.backup
     if choice.latest:
         return {"latest": True}
@@ -191,6 +197,9 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime) -> Jso
         return {"before": parse_moment(choice.before, now).isoformat().replace("+00:00", "Z")}
     if backup is None:
         return {"key": choice.key}
+    if "://" in choice.key and (selected := document_at(cluster, target).spec.backup):
+        store = selected.target
+        refuse_other_store(choice.key, store, cluster_prefix(store.path_prefix, names.namespace, names.name))
     return {"key": key_in(cluster_prefix(backup.target.path_prefix, names.namespace, names.name), choice.key)}
 
 
@@ -240,7 +249,8 @@ def _report_dry_run(document: Json, output: str) -> None:
 
 def _backup_in_words(found: _ClusterToRestore, source: Mapping[str, Any], now: datetime) -> str:
     if "key" in source:
-        return str(source["key"])
+        name = source["key"].rpartition("/")[2]
+        return f"the one whose ID starts with {name}" if is_id(name) else str(source["key"])
     if "before" in source:
         return f"the newest good backup until {source['before']}"
     good = found.known.read_status().last_successful_backup
@@ -260,10 +270,11 @@ async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> 
     print_message(f"created the OpenBaoRestore {namespace}/{name}")
     try:
         return await _follow(api, kind, namespace, name, stop)
-    except InterruptedRunError as error:
+    except (InterruptedRunError, KubernetesError) as error:
         print_message(f"To follow it, run: kubectl -n {namespace} get obrestore {name} -o wide --watch")
         hint = "the restore continues without this command: do not run it again"
-        raise InterruptedRunError(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
+        ending = InterruptedRunError if isinstance(error, InterruptedRunError) else RestoreUnknownError
+        raise ending(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
 
 
 async def _follow(
@@ -273,11 +284,13 @@ async def _follow(
     while status.phase not in FINAL_PHASES:
         stop.raise_if_cancelled()
         try:
-            with suppress(KubernetesUnreachableError):  # the restore continues without this command
-                status = CachedRestore.of(await api.get(kind, namespace, name)).read_status()
+            status = CachedRestore.of(await api.get(kind, namespace, name)).read_status()
         except KubernetesMissingError as error:
             why = "the OpenBaoRestore was deleted; its Job's log has the outcome"
             raise RestoreUnknownError(f"follow the restore {namespace}/{name}", why) from error
+        except KubernetesError as error:
+            if not error.transient:  # the restore outlasts an outage of the API server
+                raise
         words = f"{status.phase}: {as_options(status.message)}" if status.message else ""
         if not words and datetime.now(UTC) - begun > UNSEEN:
             words = f"no manager has started it yet; check that one is running; {ROLE_REMEDY}"
