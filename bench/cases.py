@@ -40,5 +40,5 @@ CASES: dict[str, Callable[[Stage, Plan], Section]] = {
     "opening": opening,
     "fleet": fleet,
     "recover": lambda stage, plan: recovering(stage.folder, plan, stage.say),
-    "pki": lambda stage, plan: lost_ca(stage.folder, plan.recovered, stage.say),
+    "pki": lambda stage, plan: lost_ca(stage.folder, plan, stage.say),
 }

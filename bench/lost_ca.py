@@ -6,6 +6,7 @@ import json
 import os
 from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from pathlib import Path
 
 from cryptography import x509
@@ -15,6 +16,7 @@ from tests.harness.openbao.server_program import OPENBAO, program
 from bao_backup.flows.catalog.concurrent import CONCURRENCY
 from bench.comparison import most_memory, timed
 from bench.contenders import PROGRAM
+from bench.plan import Plan, in_turn
 from bench.recovering import PEAK_LIMIT
 from bench.report import Section
 from bench.usage.figures import ContenderError, Pair, Usage, measure
@@ -28,20 +30,22 @@ The peer is one `curl` with {CONCURRENCY} connections. It posts the same certifi
 and `auto_rebuild`, and rotates the CRL. It opens no backup, and reads nothing back."""
 
 
-def lost_ca(folder: Path, revocations: int, say: Callable[[str], None]) -> Section:
+def lost_ca(folder: Path, plan: Plan, say: Callable[[str], None]) -> Section:
     """Revoke so many certificates, disable the engine, and restore it."""
+    revocations = plan.recovered
     rows, usages, revoked = [], [], dict[int, str]()
     with RaftCluster(folder / "ca-server", program(OPENBAO)) as cluster:
         engine = _Engine(cluster, folder)
         for count, limit in ((revocations // SHARE, None), (revocations, RATIO_LIMIT)):
             say(f"revoking {count:,} certificates")
             revoked |= engine.revoke_new(count - len(revoked))
-            say(f"restoring {count:,} revocations")
-            usages.append(engine.restore(revoked))
-            say(f"posting {count:,} revocations with curl")
-            rows.append(timed(f"{count:,} revocations", [Pair(usages[-1], engine.post(revoked))], limit))
+            say(f"restoring {count:,} revocations, and posting them with curl")
+            contenders = partial(engine.restore, revoked), partial(engine.post, revoked)
+            pairs = [Pair(*in_turn(number, *contenders)) for number in range(plan.long_runs)]
+            usages += [pair.ours for pair in pairs]
+            rows.append(timed(f"{count:,} revocations", pairs, limit))
     rows.append(most_memory("peak memory", usages, PEAK_LIMIT))
-    return Section("Restoring a PKI engine", MEANING, rows)
+    return Section("Restoring a PKI engine", f"{MEANING} Rounds: {plan.long_runs}.", rows)
 
 
 class _Engine:
@@ -76,9 +80,7 @@ class _Engine:
             self._node.request("GET", "sys/storage/raft/snapshot", token=cluster.root_token).body
         )
         keys.write_text(cluster.unseal_key)
-        # The server deletes each certificate before it responds.
-        disabled = self._node.request("DELETE", "sys/mounts/pki", token=cluster.root_token, timeout=600)
-        self._node.content(disabled, "sys/mounts/pki")
+        self._disable("pki")
         shell = {"BAO_ADDR": cluster.addresses[0], "BAO_CACERT": str(cluster.ca_file)}
         shell |= {"BAO_TOKEN": cluster.root_token, "XDG_STATE_HOME": str(folder), "HOME": str(folder)}
         options = ("--recursive", "--enable", "--unseal-keys", keys, "--yes", "--quiet")
@@ -91,7 +93,7 @@ class _Engine:
 
     def post(self, revoked: Mapping[int, str]) -> Usage:
         """Measure the peer, in an engine of its own."""
-        cluster, name = self._cluster, f"peer-{len(revoked)}"
+        cluster, name = self._cluster, "peer"
         self._put(f"sys/mounts/{name}", {"type": "pki"})
         bundle = f"{self._root['certificate']}\n{self._root['private_key']}"
         self._put(f"{name}/issuers/import/bundle", {"pem_bundle": bundle})
@@ -111,7 +113,15 @@ class _Engine:
         os.sync()
         usage = measure([("sh", "-c", script, posts, rotation)], {}, self._folder / "log")
         self._check(name, revoked)
+        self._disable(name)
         return usage
+
+    def _disable(self, name: str) -> None:
+        # The server deletes each certificate before it responds.
+        path = f"sys/mounts/{name}"
+        self._node.content(
+            self._node.request("DELETE", path, token=self._cluster.root_token, timeout=600), path
+        )
 
     def _check(self, name: str, revoked: Mapping[int, str]) -> None:
         """Raise ContenderError unless the engine's CRL is signed by the CA, and has these revocations."""

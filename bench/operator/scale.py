@@ -32,7 +32,7 @@ AT_REST, LOOKS, LOOK = 0.1, 8, 0.25
 
 MEANING = """\
 A real control plane has {clusters:,} clusters; pods are stand-ins. Watches and the Lease do not count as
-requests. A manager also asks every few minutes whether etcd was restored: a short rest can miss that.
+requests. A manager also asks every few minutes whether etcd was restored: a short measurement can miss that.
 Rounds of the restart: {restarts}."""
 
 
@@ -106,7 +106,7 @@ class _Round:
             self._operator.stop()
             ours.append(self._time_to_rest(self._operator))
             self._note_memory()
-        restart = alone("restart, until it rests", [usage.wall for usage, _ in ours])
+        restart = alone("restart, until idle", [usage.wall for usage, _ in ours])
         # On a busy machine the manager may lose its Lease, and begin again.
         self._notice = max(self._notice, 2 * restart.value)
         self.rows += [
