@@ -206,10 +206,14 @@ def test_a_namespace_that_is_terminating(sites: Sites) -> None:
         site.add(trigger="please")
         site.until_settled()
         assert faults_in(site, "bao") == {}
+        assert f'namespace="{ending.namespace}"' in operator.metrics()
         ending.change({"metadata": {"finalizers": None}})
         path = f"/api/v1/namespaces/{ending.namespace}"
         site.until("it to be gone", lambda: site.plane.request("GET", path).status == 404)
-        site.until("it to be forgotten", lambda: ending.namespace not in operator.metrics())
+        # The cluster's own series end. Its name stays, as the subject of a finding of the manager.
+        removed = f'code="DocumentRemoved",severity="critical",subject="{ending.namespace}/bao"'
+        site.until("the finding of its removal", lambda: removed in operator.metrics())
+        assert f'namespace="{ending.namespace}"' not in operator.metrics()
         assert operator.is_alive()
 
 
