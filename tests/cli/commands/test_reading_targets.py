@@ -78,6 +78,35 @@ def test_only_trusted_targets_decide_what_is_latest(command, world, targets):
     assert latest(command) not in {own, planted}
 
 
+def test_a_url_selects_the_copy_in_its_target(command, world, targets):
+    """A verdict on the primary target's copy says nothing about the copy that was named."""
+    _, far = targets()
+    key = world.add(0)
+    shutil.copytree(world.target, far.target, dirs_exist_ok=True)
+    url = f"file://{far.target}/{key}"
+    assert command("pin", url).code == 0
+    assert [bool(list(each.target.rglob("*pin*"))) for each in (world, far)] == [False, True]
+    body = (far.target / key).read_bytes()
+    (far.target / key).write_bytes(body[:-20] + bytes(20))
+    assert (command("verify", url).code, command("verify", f"file://{world.target}/{key}").code) == (6, 0)
+
+
+@pytest.mark.parametrize("several", [False, True])
+@pytest.mark.parametrize(
+    "arguments",
+    ["show", "verify", "inspect", "pin", "unpin", "accept", "discard --yes", "download", "diff latest"],
+)
+def test_a_url_in_an_unknown_store_is_refused(command, world, targets, arguments, several):
+    """No command takes the namesake in its own target instead."""
+    if several:
+        targets()
+    key = world.add(0)
+    before = sorted(world.target.rglob("*"))
+    answer = command(*arguments.split(), f"s3://elsewhere/{key}", *["out.snap"] * (arguments == "download"))
+    assert (answer.code, sorted(world.target.rglob("*"))) == (1, before)
+    assert f"it is in s3://elsewhere, but the selected target is file://{world.target}" in answer.err
+
+
 @pytest.mark.parametrize("name", ["near", "far"])
 @pytest.mark.parametrize("same", [True, False])
 def test_a_copy_stands_in_only_with_the_same_digest(command, world, targets, name, same):

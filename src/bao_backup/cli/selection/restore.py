@@ -21,7 +21,7 @@ from bao_backup.cli.selection.server import (
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.catalog.spellings import backup_path, key_in
+from bao_backup.core.catalog.spellings import backup_path, key_in, refuse_other_store
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -191,25 +191,19 @@ def deadline_of(choice: RestoreChoice) -> timedelta:
     return deadline
 
 
-def refuse_other_store(typed: str, target: Target, prefix: str) -> None:
-    """Raise ConfigurationError for the URL of the cluster's backup in a store other than `target`.
-
-    The restore would read the copy in `target`, which may be the one that the user distrusts.
-    """
-    folder = backup_path(typed).rpartition("/")[0]
-    store = target.bucket if target.provider.facts.remote else target.path.strip("/")
-    if "://" in folder and folder.endswith(f"/{prefix}") and not folder.endswith(f"/{store}/{prefix}"):
-        why = f"the URL names {folder.removesuffix(f'/{prefix}')}, but the restore reads another target"
-        hint = "select that target with --target-name NAME or --target URL, or give only the backup's ID"
-        raise ConfigurationError(DOING, why, hint=hint)
+def key_to_restore(typed: str, target: Target, prefix: str) -> str:
+    """The typed name as a key in `target`. Raises ConfigurationError for a URL in another store."""
+    facts = target.provider.facts
+    refuse_other_store(prefix, typed, f"{facts.scheme}://{target.bucket if facts.remote else target.path}")
+    return key_in(prefix, typed)
 
 
 def _backup_choice(choice: RestoreChoice, place: BackupLocation | None) -> BackupChoice:
     prefix = "" if place is None else place.prefix
-    if place is not None:
-        refuse_other_store(choice.key, place.target, prefix)
     before = parse_moment(choice.before, datetime.now(UTC)) if choice.before else None
-    key = key_in(prefix, choice.key) if choice.key else ""
+    key = ""
+    if choice.key:
+        key = key_to_restore(choice.key, place.target, prefix) if place else key_in(prefix, choice.key)
     chosen = BackupChoice(
         key=key,
         latest=choice.latest,

@@ -24,7 +24,7 @@ from bao_backup.core.catalog.selection import (
     describe_moved,
     describe_newer,
 )
-from bao_backup.core.catalog.spellings import find_backups, is_id_prefix
+from bao_backup.core.catalog.spellings import find_backups, is_id_prefix, other_store_in
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import (
@@ -122,7 +122,10 @@ class Lookup:
         return copies
 
     def named(self, text: str, *, stand_in: bool = True) -> Copies | None:
-        """The backup of this name, or None. A deciding target that has it is enough: no other is awaited."""
+        """The backup of this name, or None. A deciding target that has it is enough: no other is awaited.
+
+        A URL names the copy in one target.
+        """
         targets = self.targets
         if is_id_prefix(text):
             # Whether a prefix is unique must not depend on which target answers first.
@@ -134,6 +137,8 @@ class Lookup:
                 text = only_match(matches, f"find the backup {text} in {targets.prefix}").key
         for names in (targets.deciding, targets.others):
             for target in targets.as_they_answer(names):
+                if other_store_in(targets.prefix, text, target.store.location):
+                    continue
                 if matches := find_backups(target.backups, text):
                     doing = f"find the backup {text} in {target.store.location}/{targets.prefix}"
                     found = Found(target, only_match(matches, doing))

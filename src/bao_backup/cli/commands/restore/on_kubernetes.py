@@ -30,11 +30,11 @@ from bao_backup.cli.selection.restore import (
     RestoreChoice,
     check_choice,
     deadline_of,
-    refuse_other_store,
+    key_to_restore,
 )
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.catalog.spellings import is_id, key_in
+from bao_backup.core.catalog.spellings import is_id
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus, parse_restore
 from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_of` finds their reasons
@@ -49,7 +49,6 @@ from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP
 from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
 from bao_backup.core.restore.terms import as_options
 from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED
-from bao_backup.core.run.tasks import document_at
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.terminal.confirm import ask, is_terminal
@@ -197,10 +196,10 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target
         return {"before": parse_moment(choice.before, now).isoformat().replace("+00:00", "Z")}
     if backup is None:
         return {"key": choice.key}
-    if "://" in choice.key and (selected := document_at(cluster, target).spec.backup):
-        store = selected.target
-        refuse_other_store(choice.key, store, cluster_prefix(store.path_prefix, names.namespace, names.name))
-    return {"key": key_in(cluster_prefix(backup.target.path_prefix, names.namespace, names.name), choice.key)}
+    # `restore_problems` reports an unknown target.
+    store = backup.at(target).target if target and target in backup.target_names else backup.target
+    prefix = cluster_prefix(backup.target.path_prefix, names.namespace, names.name)
+    return {"key": key_to_restore(choice.key, store, prefix)}
 
 
 # --- the question to a person -------------------------------------------------------------------
