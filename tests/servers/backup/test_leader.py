@@ -12,6 +12,7 @@ from tests.harness.openbao.node import SEALED, RaftNode
 from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy
+from tests.harness.storage.minio import Minio
 from tests.servers.places import BucketPlace, Place, assert_backup, assert_failed, assert_untouched
 from tests.servers.program import PART, Running, Site
 
@@ -181,3 +182,14 @@ def test_server_name_is_what_certificates_are_held_to(
     """With `serverName` the address may be an IP address that is not in the certificate."""
     site.describe("named", full_openbao, in_bucket.target(site), connection={"serverName": "openbao.test"})
     assert_backup(in_bucket, site.begin_job(site.job("named")).wait())
+
+
+def test_the_address_of_the_store_is_not_waited_for(
+    full_openbao: RaftCluster, site: Site, in_bucket: BucketPlace, minio: Minio
+) -> None:
+    """Both addresses are in one document, so they are easily swapped. A store never becomes a leader."""
+    site.describe("swapped", full_openbao, in_bucket.target(site), addresses=[minio.url])
+    ended = site.backup("swapped")
+    assert "this is an object store" in assert_failed(ended, 3, "WrongAddress")
+    assert "waiting for a leader" not in ended.err
+    assert_untouched(in_bucket)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import http.client
+import re
 import ssl
 from collections.abc import Container
 from dataclasses import dataclass, replace
@@ -37,6 +38,8 @@ _STATES = {
 }
 #: The response of Go's HTTP server to plain HTTP on a TLS port.
 _WANTS_HTTPS = b"HTTP request to an HTTPS server"
+#: The beginning of an error of S3, GCS or Azure Blob Storage.
+_STORE_ERROR = re.compile(rb"<\?xml[^>]*>\s*<Error>\s*<Code>")
 
 
 @dataclass(frozen=True, slots=True)
@@ -140,8 +143,7 @@ def _judge(address: ServerAddress, reply: Reply) -> HealthAnswer:
             cluster_name=str(health.get("cluster_name", "")),
         )
         return HealthAnswer(address, "active", NodeState.ACTIVE, leader, answered=True)
-    if _WANTS_HTTPS in reply.body:
-        why = "the server uses TLS: begin the address with https://"
+    if why := _wrong_listener(reply):
         return HealthAnswer(address, why, NodeState.OTHER, answered=True, lasting=True)
     if is_turned_away(reply):  # a sealed node also has 503
         why = "a proxy returned 503: it cannot reach a server, or is rate limiting"
@@ -157,3 +159,12 @@ def _judge(address: ServerAddress, reply: Reply) -> HealthAnswer:
     elif state is not NodeState.OTHER and "sealed" not in health:
         state = NodeState.OTHER  # a proxy may also respond with 503
     return HealthAnswer(address, description, state, answered=True)
+
+
+def _wrong_listener(reply: Reply) -> str:
+    """Why the address can never reach the API, if the response shows that. Otherwise empty."""
+    if _WANTS_HTTPS in reply.body:
+        return "the server uses TLS: begin the address with https://"
+    if 400 <= reply.status < 500 and _STORE_ERROR.search(reply.body):
+        return "this is an object store: give the address of OpenBao or Vault"
+    return ""
