@@ -108,7 +108,8 @@ def check_supported(barrier: SealedBarrier, doing: str) -> None:
         raise SealUnsupportedError(doing, "the keyring has an unknown format", hint=_UNKNOWN_HINT)
     if not barrier.blobs:
         why = "the backup has no stored root key, which is typical of clusters initialised before Vault 1.3"
-        raise SealUnsupportedError(doing, why, hint="rekey the cluster, and take a new backup")
+        hint = "rekey the cluster, and take a new backup; a backup of the development server cannot be opened"
+        raise SealUnsupportedError(doing, why, hint=hint)
 
 
 def open_barrier(barrier: SealedBarrier, unsealed: bytes, aes: AesGcm) -> Keyring:
