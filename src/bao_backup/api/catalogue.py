@@ -30,7 +30,7 @@ from bao_backup.core.catalog.retention import Plan as RetentionPlan
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
 from bao_backup.core.catalog.selection import ORDINARY, Selection
-from bao_backup.core.catalog.spellings import key_in, refuse_other_store
+from bao_backup.core.catalog.spellings import key_in
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.documents.recipient_lists import read_recipients
 from bao_backup.core.documents.signing import TrustedKey
@@ -375,7 +375,7 @@ class Catalogue:
             return BackupChoice(key=found.key)
         if key == LATEST:
             return BackupChoice(latest=True)
-        refuse_other_store(self._location.prefix, key, self._store.location)
+        self._selected().refuse_other_store(key)
         return BackupChoice(key=key_in(self._location.prefix, key))
 
     def _selected(self) -> SelectedBackups:

@@ -14,6 +14,7 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import ClusterBackups, catalogue, catalogue_of_all
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.documents.backup_url import fits_target, other_store_error
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError
@@ -142,6 +143,13 @@ class SelectedBackups:
         lookup = self.lookup()
         return lookup.describe_holder(key, self.target_name, before) if lookup else ""
 
+    def refuse_other_store(self, key: str) -> None:
+        """Raise ConfigurationError if `key` is the URL of the backup's copy in another store."""
+        if not fits_target(key, self.prefix, self.target.target):
+            lookup = self.lookup()
+            hint = lookup.describe_target_of(key) if lookup else ""
+            raise other_store_error(key, self.prefix, self.target.target, hint)
+
     @property
     def recorder(self) -> Recorder:
         """How damage of these backups is recorded."""
@@ -158,6 +166,7 @@ class SelectedBackups:
     def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
         if key in self.found:
             return self.found[key]
+        self.refuse_other_store(key)
         try:
             with self.target.announcing_listing(reporter):
                 return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)

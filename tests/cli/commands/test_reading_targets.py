@@ -1,5 +1,6 @@
 """With a document, reading commands see all targets. The primary and the fallbacks decide `latest`."""
 
+import shlex
 import shutil
 from datetime import UTC, datetime
 
@@ -91,6 +92,40 @@ def test_a_url_selects_the_copy_in_its_target(command, world, targets):
     assert (command("verify", url).code, command("verify", f"file://{world.target}/{key}").code) == (6, 0)
 
 
+def paste(command, answer):
+    """Run the command that the error prints."""
+    return command(*shlex.split(answer.err.rpartition("run: bao-backup ")[2]), config=None)
+
+
+@pytest.mark.parametrize("down", [False, True])
+def test_a_url_of_a_missing_copy_blames_its_target(command, world, targets, down):
+    """The error is that target's, and its command reads the copy that exists."""
+    _, far = targets()
+    key = world.add(0)
+    if down:
+        shutil.rmtree(far.target)
+    answer = command("verify", f"file://{far.target}/{key}")
+    assert answer.code == 5
+    assert (
+        f"{far.target}" if down else "the target far, which its URL names, does not have it"
+    ) in answer.complaint
+    assert paste(command, answer).code == 0
+
+
+def test_a_refused_url_names_its_target(command, world, server, targets):
+    """`discard` and `restore` work on one target, which a URL alone does not change."""
+    site = RestoreWorld(world, server, command)
+    _, far = targets()
+    shutil.copytree(world.target, far.target, dirs_exist_ok=True)
+    url = f"file://{far.target}/{site.key}"
+    assert command("restore", url, "--dry-run").complaint.endswith("give --target-name far")
+    assert command("restore", url, "--dry-run", "--target-name", "far").code == 0
+    (far.target / site.key).unlink()
+    refused = command("discard", url, "--yes")
+    assert (refused.code, paste(command, refused).code) == (1, 0)
+    assert [(each.target / f"{site.key}.json").exists() for each in (world, far)] == [True, False]
+
+
 @pytest.mark.parametrize("several", [False, True])
 @pytest.mark.parametrize(
     "arguments",
@@ -104,7 +139,7 @@ def test_a_url_in_an_unknown_store_is_refused(command, world, targets, arguments
     before = sorted(world.target.rglob("*"))
     answer = command(*arguments.split(), f"s3://elsewhere/{key}", *["out.snap"] * (arguments == "download"))
     assert (answer.code, sorted(world.target.rglob("*"))) == (1, before)
-    assert f"it is in s3://elsewhere, but the selected target is file://{world.target}" in answer.err
+    assert f"its URL names s3://elsewhere, but the selected target is file://{world.target}" in answer.err
 
 
 @pytest.mark.parametrize("name", ["near", "far"])

@@ -6,13 +6,7 @@ import pytest
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import parse_key, short_name
-from bao_backup.core.catalog.spellings import (
-    describe_candidates,
-    find_backups,
-    key_in,
-    other_store_in,
-    similar_backups,
-)
+from bao_backup.core.catalog.spellings import describe_candidates, find_backups, key_in, similar_backups
 
 PREFIX = "team/default/prod"
 OLD = f"{PREFIX}/2026-11-21T02-00-00Z-5c7ad90e.snap"
@@ -95,32 +89,6 @@ def test_a_break_glass_copy_without_its_original_has_the_plain_id_too():
 def test_a_name_becomes_a_key_without_a_listing(text, key):
     """Objects of other folders keep their keys."""
     assert key_in(PREFIX, text) == key
-
-
-@pytest.mark.parametrize(
-    ("text", "location", "other"),
-    [
-        (f"s3://bucket/{OLD}", "s3://bucket", ""),
-        (f"s3://bucket/{OLD}.json?region=eu", "s3://bucket", ""),
-        (f"https://s3.example/bucket/{OLD}", "s3://bucket", ""),
-        (f"azure://container/{OLD}", "azure://account/container", ""),
-        (f"azure://account/container/{OLD}", "azure://container", ""),
-        (f"file:///backups//{OLD}", "file:///backups/", ""),
-        (f"file:///my%20backups/{OLD}", "file:///my backups", ""),
-        (f"/backups/{OLD}", "file:///backups", ""),
-        (f"s3://offsite/{OLD}", "s3://bucket", "s3://offsite"),
-        (f"s3://my-bucket/{OLD}.json", "s3://bucket", "s3://my-bucket"),
-        (f"gs://bucket/{OLD}", "s3://bucket", "gs://bucket"),
-        (f"azure://other/container/{OLD}", "azure://account/container", "azure://other/container"),
-        (f"file:///mnt/backups/{OLD}", "file:///backups", "file:///mnt/backups"),
-        (f"/mnt/backups/{OLD}", "file:///backups", "/mnt/backups"),
-        (f"s3://backups/{OLD}", "file:///backups", "s3://backups"),
-        *((name, "s3://bucket", "") for name in (OLD, f"/{OLD}", "5c7", "latest", "s3://other/x.snap")),
-    ],
-)
-def test_a_url_names_its_store(text, location, other):
-    """Other names of a backup mean its copy in any store."""
-    assert other_store_in(PREFIX, text, location) == other
 
 
 def test_candidates_can_be_told_apart():

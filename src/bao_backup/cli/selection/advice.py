@@ -5,9 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from bao_backup.cli.printed_commands import CommandLine, format_command, has_pipe
+from bao_backup.cli.printed_commands import CommandLine, Part, format_command, has_pipe
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.spellings import backup_path
 from bao_backup.core.documents.secondary import PRIMARY
 from bao_backup.file_names import PLACEHOLDER, may_be_secret, shown_name
 
@@ -20,8 +22,9 @@ class CommandAdvice:
     line: CommandLine
 
     def read_from(self, target: str) -> str:
-        """The same command with --target-name."""
-        words = self.line.without("target_name").with_options("--target-name", target)
+        """The same command with --target-name, and with IDs in place of URLs, which name a store."""
+        line = CommandLine(tuple(map(_with_id_for_url, self.line.without("target_name").parts)))
+        words = line.with_options("--target-name", target)
         return f"to use the target {target}, {_run(words)}"
 
     def restore_key(self, key: str) -> str:
@@ -50,6 +53,13 @@ class CommandAdvice:
         """Ask to run the same command with further options, in the same target."""
         picked = ("--target-name", name) if (name := self.source.target_name) else ()
         return _run(self.line.without("target_name", *without).with_options(*picked, *options))
+
+
+def _with_id_for_url(part: Part) -> Part:
+    path = backup_path(part.words[-1])
+    if part.parameter not in {"", "key"} or "://" not in path:
+        return part
+    return part._replace(words=(*part.words[:-1], short_name(path)))
 
 
 def _run(words: Sequence[str]) -> str:

@@ -21,8 +21,10 @@ from bao_backup.cli.selection.server import (
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.catalog.spellings import backup_path, key_in, refuse_other_store
+from bao_backup.core.catalog.spellings import backup_path, key_in
 from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.backup_url import fits_target, other_store_error
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
@@ -191,19 +193,26 @@ def deadline_of(choice: RestoreChoice) -> timedelta:
     return deadline
 
 
-def key_to_restore(typed: str, target: Target, prefix: str) -> str:
-    """The typed name as a key in `target`. Raises ConfigurationError for a URL in another store."""
-    facts = target.provider.facts
-    refuse_other_store(prefix, typed, f"{facts.scheme}://{target.bucket if facts.remote else target.path}")
-    return key_in(prefix, typed)
+def key_to_restore(typed: str, target: Target, prefix: str, spec: BackupSpec | None) -> str:
+    """The typed name as a key in `target`. Raises ConfigurationError for a URL in another store.
+
+    `spec` has the cluster's targets, of which the error names the one that fits.
+    """
+    if fits_target(typed, prefix, target):
+        return key_in(prefix, typed)
+    targets = {name: spec.at(name).target for name in spec.target_names} if spec else {}
+    fitting = [name for name, other in targets.items() if fits_target(typed, prefix, other)]
+    raise other_store_error(typed, prefix, target, f"give --target-name {fitting[0]}" if fitting else "")
 
 
-def _backup_choice(choice: RestoreChoice, place: BackupLocation | None) -> BackupChoice:
+def _backup_choice(
+    choice: RestoreChoice, place: BackupLocation | None, spec: BackupSpec | None = None
+) -> BackupChoice:
     prefix = "" if place is None else place.prefix
     before = parse_moment(choice.before, datetime.now(UTC)) if choice.before else None
     key = ""
     if choice.key:
-        key = key_to_restore(choice.key, place.target, prefix) if place else key_in(prefix, choice.key)
+        key = key_to_restore(choice.key, place.target, prefix, spec) if place else key_in(prefix, choice.key)
     chosen = BackupChoice(
         key=key,
         latest=choice.latest,
@@ -246,7 +255,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
         name=run.name,
         uid=run.uid,
         bao=_for_restores(document, run, choice),
-        choice=_backup_choice(choice, place),
+        choice=_backup_choice(choice, place, written.spec.backup),
         source=None if choice.file is not None else place,
         other_sources=_other_sources(document, run, secrets)
         if place is own and not source.target_name

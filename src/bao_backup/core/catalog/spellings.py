@@ -8,8 +8,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from posixpath import normpath
-from urllib.parse import unquote
 
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import (
@@ -22,7 +20,6 @@ from bao_backup.core.catalog.names import (
     short_name,
 )
 from bao_backup.core.catalog.selection import parse_instant
-from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.text import time_in_words
 
 #: The shortest start of a file name that selects a backup. A year alone ("2026") is too short.
@@ -31,7 +28,6 @@ _ID_PREFIX = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,7}}", re.IGNORECA
 _ID = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,8}}", re.IGNORECASE)
 #: How many candidates an error lists.
 _MAX_CANDIDATES = 10
-_STORE_SCHEMES = frozenset({"s3", "gs", "azure", "file"})
 
 
 def is_id_prefix(text: str) -> bool:
@@ -64,38 +60,6 @@ def key_in(prefix: str, text: str) -> str:
     if not folder or (is_location and folder.endswith(f"/{prefix}")):
         return f"{prefix}/{name}"
     return path
-
-
-def other_store_in(prefix: str, text: str, location: str) -> str:
-    """The store that the URL or absolute path of the cluster's backup names, unless that is `location`.
-
-    Empty for every other name. A bucket may be spelled in any way that ends in its name, as in an HTTPS URL.
-    """
-    folder = backup_path(text).rpartition("/")[0]
-    named = folder.removesuffix(f"/{prefix}")
-    if named == folder or not ("://" in named or named.startswith("/")):
-        return ""
-    scheme, _, place = location.partition("://")
-    if scheme == "file":
-        path = named.removeprefix("file://")
-        return "" if normpath(place) in {normpath(path), normpath(unquote(path))} else named
-    named_scheme, _, named_place = named.partition("://")
-    if named_scheme == scheme:  # Azure's containers are spelled with their account, and without
-        is_same = f"/{place}".endswith(f"/{named_place}") or named_place.endswith(f"/{place}")
-    else:
-        is_same = named_scheme not in _STORE_SCHEMES and named.endswith(f"/{place.rpartition('/')[2]}")
-    return "" if is_same else named
-
-
-def refuse_other_store(prefix: str, text: str, location: str) -> None:
-    """Raise ConfigurationError if the text names the backup's copy in a store other than `location`.
-
-    Whoever names one copy may distrust the others, or may mean to delete only that one.
-    """
-    if named := other_store_in(prefix, text, location):
-        why = f"it is in {named}, but the selected target is {location}"
-        hint = "select its target with --target-name NAME or --target URL, or give only the backup's ID"
-        raise ConfigurationError(f"use the backup {short_name(backup_path(text))}", why, hint=hint)
 
 
 def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBackup, ...]:

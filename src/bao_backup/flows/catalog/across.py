@@ -11,6 +11,7 @@ from typing import NamedTuple
 from bao_backup.blocking import Call
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.documents.backup_url import fits_target
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.flows.catalog.long_wait import announcing_wait
@@ -73,9 +74,14 @@ class Targets:
         self.names = [*self.deciding, *self.others]
         #: Why a target did not answer. It has only those that somebody asked for.
         self.silent: dict[str, BaoBackupError] = {}
+        self._settings = {target.name: target.settings for target in targets}
         self._listed: dict[str, ListedTarget] = {}
         self._started = time.monotonic()
         self._calls = {target.name: Call(partial(self._list, target, tiers=tiers)) for target in targets}
+
+    def fitting(self, text: str, names: Iterable[str]) -> list[str]:
+        """Those of these targets whose copy this name of a backup may mean. A URL rules out other stores."""
+        return [name for name in names if fits_target(text, self.prefix, self._settings[name])]
 
     def wait_for(self, names: Sequence[str]) -> list[ListedTarget]:
         """Those of these targets that answer, however long they take, in this order."""

@@ -27,7 +27,6 @@ from bao_backup.core.catalog.spellings import (
     find_backups,
     is_id_prefix,
     key_in,
-    refuse_other_store,
     similar_backups,
 )
 from bao_backup.core.errors.base import BaoBackupError
@@ -69,9 +68,8 @@ def find_backup(
 
     Raises:
         ObjectNotFoundError: no backup matches.
-        ConfigurationError: several backups match, or `key` is a URL in another store.
+        ConfigurationError: several backups match.
     """
-    refuse_other_store(prefix, key, store.location)
     by_word = key in {LATEST, OLDEST, RANDOM}
     found = _choose(store, backups, key, trusted, reporter) if by_word else find_backups(backups, key)
     doing = f"find the backup {key} in {store.location}/{prefix}"
@@ -155,7 +153,6 @@ def complete_key(
     Only such a part needs a LIST. The name may also be that of another tool's snapshot, as for `find_other`.
     Raises as `find_backup`.
     """
-    refuse_other_store(prefix, key, store.location)
     if "/" in key or not _is_found(store, key):  # an OpenBaoRestore may give the name alone
         key = key_in(prefix, key).removeprefix(f"{store.location}/")
     folder, _, name = key.rpartition("/")

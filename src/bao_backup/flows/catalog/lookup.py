@@ -14,7 +14,7 @@ from typing import NamedTuple
 
 from bao_backup.core.catalog.attestation import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.names import KINDS_BY_NAME, is_encrypted, plain_key
+from bao_backup.core.catalog.names import KINDS_BY_NAME, is_encrypted, plain_key, short_name
 from bao_backup.core.catalog.receipt import Fingerprint, Receipt
 from bao_backup.core.catalog.selection import (
     CLOCK_TOLERANCE,
@@ -24,7 +24,7 @@ from bao_backup.core.catalog.selection import (
     describe_moved,
     describe_newer,
 )
-from bao_backup.core.catalog.spellings import find_backups, is_id_prefix, other_store_in
+from bao_backup.core.catalog.spellings import backup_path, find_backups, is_id_prefix
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageError
 from bao_backup.core.errors.verification import (
@@ -84,6 +84,7 @@ class Lookup:
         else:
             found = self.named(key, stand_in=stand_in)
         if found is None:
+            self._raise_if_url_of_secondary(key)
             self._raise_unless_primary_answers(key, before)
         return found
 
@@ -136,9 +137,7 @@ class Lookup:
             if matches := find_backups((backup for target in answered for backup in target.backups), text):
                 text = only_match(matches, f"find the backup {text} in {targets.prefix}").key
         for names in (targets.deciding, targets.others):
-            for target in targets.as_they_answer(names):
-                if other_store_in(targets.prefix, text, target.store.location):
-                    continue
+            for target in targets.as_they_answer(targets.fitting(text, names)):
                 if matches := find_backups(target.backups, text):
                     doing = f"find the backup {text} in {target.store.location}/{targets.prefix}"
                     found = Found(target, only_match(matches, doing))
@@ -169,6 +168,11 @@ class Lookup:
         others = [name for name in self.targets.names if name != but]
         holders = self._holders(self.targets.within_grace(others), key, before)
         return self._describe_holders(holders) or self._describe_pending(others)
+
+    def describe_target_of(self, url: str) -> str:
+        """How to use the target that a backup's URL names. Empty if it names none of them."""
+        names = self.targets.fitting(url, self.targets.names)
+        return self._advice.read_from(names[0]) if names else ""
 
     def describe_repair(self, key: str, broken: str) -> str:
         """How to repair the backup `key` in the target `broken`. Empty if no other has a good copy."""
@@ -389,6 +393,21 @@ class Lookup:
         return None
 
     # --- errors --------------------------------------------------------------------------------
+
+    def _raise_if_url_of_secondary(self, key: str) -> None:
+        """Raise the error of the secondary target that a URL names: it is silent, or lacks the backup."""
+        targets = self.targets
+        names = targets.fitting(key, targets.names)
+        if not names or targets.names[0] in names:
+            return
+        name = names[0]
+        holder = self.describe_holder(key, but=name)
+        if silent := targets.silent.get(name):
+            hint = "; ".join(filter(None, (silent.hint, holder)))
+            raise type(silent)(silent.doing, silent.why, hint=hint) from silent
+        doing = f"find the backup {short_name(backup_path(key))}"
+        why = f"the target {name}, which its URL names, does not have it"
+        raise ObjectNotFoundError(doing, why, hint=holder or "bao-backup list shows the backups")
 
     def _raise_unless_primary_answers(self, key: str, before: datetime | None) -> None:
         targets = self.targets

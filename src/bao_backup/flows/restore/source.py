@@ -8,6 +8,7 @@ from bao_backup.core.catalog.attestation import PublicKey, SigningKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import describe_newer
+from bao_backup.core.documents.backup_url import fits_target, other_store_error
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.restore import BackupUnexpectedError
@@ -318,6 +319,8 @@ class BackupSource:
             return choice.file, None
         assert place is not None  # noqa: S101 - check_backup_choice saw to it
         if choice.key:
+            if not fits_target(choice.key, place.prefix, place.target):
+                raise other_store_error(choice.key, place.prefix, place.target)
             reporter = self._context.reporter
             key = complete_key(self._source, place.prefix, choice.key, self._trusted, reporter)
             return key, self._receipt_of(key)

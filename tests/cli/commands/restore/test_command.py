@@ -416,7 +416,10 @@ def test_a_url_is_never_swapped_for_the_copy_in_another_store(site: RestoreWorld
     for store in ("s3://offsite", f"file://{site.world.folder}/offsite"):
         answer = site.command("restore", f"{store}/{site.key}", "--yes")
         assert (answer.code, site.safety_keys()) == (1, [])
-        assert f"it is in {store}, but the selected target is file://{site.world.target}" in answer.complaint
+        assert (
+            f"its URL names {store}, but the selected target is file://{site.world.target}"
+            in answer.complaint
+        )
     url = f"file://{site.world.target}/{site.key}"
     assert (
         site.command(

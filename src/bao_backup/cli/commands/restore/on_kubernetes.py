@@ -199,7 +199,7 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target
     # `restore_problems` reports an unknown target.
     store = backup.at(target).target if target and target in backup.target_names else backup.target
     prefix = cluster_prefix(backup.target.path_prefix, names.namespace, names.name)
-    return {"key": key_to_restore(choice.key, store, prefix)}
+    return {"key": key_to_restore(choice.key, store, prefix, backup)}
 
 
 # --- the question to a person -------------------------------------------------------------------

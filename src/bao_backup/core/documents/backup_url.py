@@ -1,0 +1,69 @@
+"""Decides whether a backup's URL or absolute path is in a target. Its other names fit a copy in any target.
+
+Whoever names one copy may distrust the others, or may mean to delete only that one.
+"""
+
+from __future__ import annotations
+
+from posixpath import normpath
+from urllib.parse import parse_qsl, unquote
+
+from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.spellings import backup_path
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.storage.providers import Provider
+
+_SCHEMES = frozenset(provider.facts.scheme for provider in Provider)
+_HINT = "select that store as the target, or give only the ID to use the copy in the selected target"
+
+
+def fits_target(text: str, prefix: str, target: Target) -> bool:
+    """Whether this name of a backup of the cluster at `prefix` may mean its copy in `target`."""
+    store = _store_in(text, prefix)
+    if not store:
+        return True
+    if not target.provider.facts.remote:
+        path = store.removeprefix("file://")
+        return normpath(target.path) in {normpath(path), normpath(unquote(path))}
+    options = _options_in(text)
+    endpoint = options.get("endpoint", target.endpoint)
+    if endpoint.rstrip("/").lower() != target.endpoint.rstrip("/").lower():
+        return False
+    scheme, _, place = store.partition("://")
+    if scheme not in _SCHEMES:  # such as an HTTPS URL, whose path begins with the bucket
+        return place.endswith(f"/{target.bucket}")
+    # Azure's containers are printed with their account, and typed without it.
+    account, _, bucket = place.rpartition("/")
+    account = options.get("account", account)
+    is_other_account = bool(account and target.account) and account != target.account
+    return scheme == target.provider.facts.scheme and bucket == target.bucket and not is_other_account
+
+
+def other_store_error(text: str, prefix: str, target: Target, hint: str = "") -> ConfigurationError:
+    """The error for a name that does not fit the selected `target`."""
+    facts = target.provider.facts
+    named = _describe(_store_in(text, prefix), _options_in(text).get("endpoint", ""))
+    selected = _describe(
+        f"{facts.scheme}://{target.bucket if facts.remote else target.path}", target.endpoint
+    )
+    why = f"its URL names {named}, but the selected target is {selected}"
+    return ConfigurationError(f"use the backup {short_name(backup_path(text))}", why, hint=hint or _HINT)
+
+
+def _store_in(text: str, prefix: str) -> str:
+    """What precedes the key in the URL or absolute path of the cluster's backup. Empty for other names."""
+    folder = backup_path(text).rpartition("/")[0]
+    store = folder.removesuffix(f"/{prefix}")
+    return store if store != folder and ("://" in store or store.startswith("/")) else ""
+
+
+def _options_in(url: str) -> dict[str, str]:
+    return dict(parse_qsl(url.partition("?")[2])) if "://" in url else {}
+
+
+def _describe(store: str, endpoint: str) -> str:
+    """The store for a message. An address with a user name is withheld, since it may hold a password."""
+    description = f"{store} at {endpoint}" if endpoint else store
+    is_folder = store.startswith(("/", "file://"))
+    return "another store" if "@" in description and not is_folder else description

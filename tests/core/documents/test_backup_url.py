@@ -1,0 +1,62 @@
+"""Which target's copy a backup's URL names."""
+
+import pytest
+
+from bao_backup.core.documents.backup_url import fits_target, other_store_error
+from bao_backup.core.documents.target_url import parse_target_url
+
+PREFIX = "team/default/prod"
+KEY = f"{PREFIX}/2026-11-21T02-00-00Z-5c7ad90e.snap"
+MINIO = "s3://bucket?endpoint=https://one.example"
+AZURE = "azure://container?account=account"
+
+
+@pytest.mark.parametrize(
+    ("text", "target", "fits"),
+    [
+        (f"s3://bucket/{KEY}", "s3://bucket", True),
+        (f"s3://bucket/{KEY}.json?region=eu", "s3://bucket", True),
+        (f"s3://bucket/{KEY}", MINIO, True),
+        (f"s3://bucket/{KEY}?endpoint=https://One.example/&pathStyle=true", MINIO, True),
+        (f"https://one.example/bucket/{KEY}", MINIO, True),
+        (f"azure://container/{KEY}", AZURE, True),
+        (f"azure://account/container/{KEY}", AZURE, True),
+        (f"azure://account/container/{KEY}", "azure://container", True),
+        (f"file:///backups//{KEY}", "file:///backups", True),
+        (f"file:///my%20backups/{KEY}", "file:///my%20backups", True),
+        (f"file:///my backups/{KEY}", "file:///my%20backups", True),
+        (f"/backups/{KEY}", "file:///backups", True),
+        *((name, "s3://bucket", True) for name in (KEY, f"/{KEY}", "5c7", "latest", "s3://other/x.snap")),
+        (f"s3://offsite/{KEY}", "s3://bucket", False),
+        (f"s3://my-bucket/{KEY}.json", "s3://bucket", False),
+        (f"s3://bucket/{KEY}?endpoint=https://two.example", MINIO, False),
+        (f"s3://bucket/{KEY}?endpoint=https://two.example", "s3://bucket", False),
+        (f"gs://bucket/{KEY}", "s3://bucket", False),
+        (f"azure://other/container/{KEY}", AZURE, False),
+        (f"azure://container/{KEY}?account=other", AZURE, False),
+        (f"file:///mnt/backups/{KEY}", "file:///backups", False),
+        (f"/mnt/backups/{KEY}", "file:///backups", False),
+        (f"/mnt/bucket/{KEY}", "s3://bucket", False),
+        (f"s3://backups/{KEY}", "file:///backups", False),
+    ],
+)
+def test_a_url_fits_only_its_store(text, target, fits):
+    """The other names of a backup mean its copy in any store."""
+    assert fits_target(text, PREFIX, parse_target_url(target)) is fits
+
+
+def test_the_error_tells_two_servers_apart():
+    """Their buckets may have one name."""
+    url = f"s3://bucket/{KEY}?endpoint=https://two.example"
+    assert other_store_error(url, PREFIX, parse_target_url(MINIO)).why == (
+        "its URL names s3://bucket at https://two.example, "
+        "but the selected target is s3://bucket at https://one.example"
+    )
+
+
+@pytest.mark.parametrize(
+    "url", [f"s3://key:hunter2@bucket/{KEY}", f"s3://bucket/{KEY}?endpoint=https://key:hunter2@two.example"]
+)
+def test_the_error_repeats_no_password(url):
+    """Other tools take credentials in a URL."""
+    assert "hunter2" not in other_store_error(url, PREFIX, parse_target_url(MINIO)).message
