@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.world import CONFIGURING, NOT_ASKED, Answer, World
+from tests.harness.ports import free_ports
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.cli.main import main
@@ -48,6 +49,12 @@ def command(world: World, capsys: pytest.CaptureFixture[str]) -> Command:
         return Answer(code, captured.out, captured.err)
 
     return run
+
+
+def move_to_closed_port(world: World) -> None:
+    """Make the configuration name a server that is down. The port of a stopped one may go to another test."""
+    world.spec["connection"] = {"addresses": [f"http://127.0.0.1:{free_ports(1)[0]}"]}
+    world.configure()
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ from urllib.request import urlopen
 import pytest
 from tests.adapters.openbao.clients import settings_for
 from tests.harness import client
+from tests.harness.ports import free_ports
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer, serve_development
 from bao_backup.adapters.openbao import HttpBao
@@ -35,7 +36,7 @@ def cluster() -> DevelopmentCluster:
 @pytest.fixture
 def server(cluster: DevelopmentCluster) -> Iterator[DevelopmentServer]:
     """It serves."""
-    with DevelopmentServer(cluster) as server:
+    with DevelopmentServer(cluster, port=free_ports(1)[0]) as server:
         yield server
 
 
@@ -145,7 +146,7 @@ def test_a_stream_is_cut(way: str, tmp_path: Path) -> None:
 def test_a_majority_leads(tmp_path: Path) -> None:
     """Two of three nodes have a leader, one alone has none."""
     cluster = DevelopmentCluster(3)
-    servers = [DevelopmentServer(cluster, number) for number in range(3)]
+    servers = [DevelopmentServer(cluster, number, port=port) for number, port in enumerate(free_ports(3))]
     for server in servers:
         server.start()
     try:

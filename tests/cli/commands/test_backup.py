@@ -11,7 +11,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-from tests.cli.conftest import Command
+from tests.cli.conftest import Command, move_to_closed_port
 from tests.cli.world import World, both, finish, start
 
 from bao_backup.adapters.devserver import DevelopmentServer
@@ -106,11 +106,10 @@ def test_a_wrong_address_ends_it_at_once(command: Command, world: World, server:
     assert "waiting for a leader" in first_line_of_a_wait(world)
 
 
-def test_it_waits_for_a_leader_as_long_as_it_is_told(
-    command: Command, world: World, server: DevelopmentServer
-) -> None:
+@pytest.mark.usefixtures("server")
+def test_it_waits_for_a_leader_as_long_as_it_is_told(command: Command, world: World) -> None:
     """In place of five minutes."""
-    server.stop()
+    move_to_closed_port(world)
     assert "(up to 420 s)" in first_line_of_a_wait(world)
     assert command("backup", "--wait", "500ms").code == 3
     answer = command("backup", "--wait", "0s")
@@ -119,12 +118,13 @@ def test_it_waits_for_a_leader_as_long_as_it_is_told(
 
 
 @pytest.mark.parametrize("refused", [["backup"], ["restore", "--latest", "--yes"]], ids=" ".join)
+@pytest.mark.usefixtures("server")
 def test_a_person_is_soon_told_that_no_server_is_there(
-    command: Command, world: World, server: DevelopmentServer, refused: list[str]
+    command: Command, world: World, refused: list[str]
 ) -> None:
     """At a terminal, refused connections end the run after 20 s. The line names the option for more."""
     assert command("backup").code == 0
-    server.stop()
+    move_to_closed_port(world)
     ours, theirs = pty.openpty()
     started = time.monotonic()
     process = start(*refused, "--config", str(world.config), stdin=theirs, stderr=theirs)

@@ -21,6 +21,7 @@ from tests.harness.openbao.logins import (
     enable_jwt,
     enable_userpass,
 )
+from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 from tests.harness.proxies.tcp_proxy import ByteFault, ByteFaultKind, TcpProxy
 
@@ -234,7 +235,8 @@ class InDevelopment(OverHttp):
         issued = authority.issue("development") if authority else None
         certificate, key = (issued.certificate, issued.key) if issued else (None, None)
         self.servers = [
-            DevelopmentServer(self.cluster, number, certificate=certificate, key=key) for number in range(3)
+            DevelopmentServer(self.cluster, number, port=port, certificate=certificate, key=key)
+            for number, port in enumerate(free_ports(3))
         ]
         for server in self.servers:
             server.start()

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 from tests.cli.commands.restore.world import NEW, OLD, RestoreWorld
-from tests.cli.conftest import QUICK
+from tests.cli.conftest import QUICK, move_to_closed_port
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.local.clusters import Clusters
@@ -258,7 +258,7 @@ def test_exit_codes(site: RestoreWorld, spoil: str, arguments: str, code: int, r
     if spoil == "user":
         site.login("backup")
     if spoil == "server":
-        site.server.stop()
+        move_to_closed_port(site.world)
     if spoil == "truncate":
         body.write_bytes(body.read_bytes()[:-30])
     if spoil == "remove":
