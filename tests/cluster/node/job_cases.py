@@ -39,11 +39,19 @@ def is_running(seen: Seen) -> bool:
 
 
 def is_troubled(seen: Seen) -> bool:
-    """The Pod does not start, and there is a reason."""
-    reasons = {state.get("waiting", {}).get("reason", "") for state in _states(seen)}
+    """The Pod does not start, and there is a reason that lasts."""
+    waiting = [state["waiting"] for state in _states(seen) if "waiting" in state]
+    if any(map(_is_slow_cache, waiting)):
+        return False
+    reasons = {state.get("reason", "") for state in waiting}
     return bool(reasons - {"", "ContainerCreating", "PodInitializing"}) or any(
-        event["reason"] in _WARNINGS for event in seen.events
+        event["reason"] in _WARNINGS and not _is_slow_cache(event) for event in seen.events
     )
+
+
+def _is_slow_cache(report: Json) -> bool:
+    """A busy kubelet reports this for a Secret or a ConfigMap before it knows whether the object exists."""
+    return "cache: timed out waiting for the condition" in report.get("message", "")
 
 
 def is_lost(seen: Seen) -> bool:
