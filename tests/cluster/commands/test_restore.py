@@ -111,7 +111,7 @@ REFUSED = {
         ("--latest", "--yes", "--target-name", "far"),
         "--target-name: expected one of primary",
     ),
-    "another store": (("--key", f"s3://offsite/NAMESPACE/bao/{KEY}", "--yes"), "the URL names s3://offsite"),
+    "another store": (("--key", f"s3://offsite/NAMESPACE/bao/{KEY}", "--yes"), "its URL names s3://offsite"),
     "no time": (("--before", "soon", "--yes"), "soon"),
     "an empty expectation": (("--latest", "--yes", "--expect-sha256", ""), "--expect-sha256"),
     "no digest": (("--latest", "--yes", "--expect-sha256", "12"), "hex digits; correct --expect-sha256"),
