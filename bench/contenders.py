@@ -10,14 +10,13 @@ from pathlib import Path
 from msgspec.structs import replace
 from tests.harness.openbao.cluster import RaftCluster
 
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
 from bao_backup.core.restore.settings import to_environment as restore_environment
-from bao_backup.core.run.environment import to_environment
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.settings import RunSettings, to_environment
 from bench.places import Bucket, Place
 
 PROGRAM = Path(sys.executable).with_name("bao-backup")

@@ -9,8 +9,7 @@ from functools import cache
 from pathlib import Path
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
-from bao_backup.core.barrier.kv import SALT, version_path
-from bao_backup.core.barrier.kv_names import NAME_KEYS, metadata_path
+from bao_backup.core.secrets.kv import NAME_KEYS, SALT, metadata_path, version_path
 from bao_backup.core.snapshot.writer import Record, varint
 from bench.archives import MOUNT
 from bench.opening import Barrier

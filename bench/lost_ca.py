@@ -13,7 +13,7 @@ from cryptography import x509
 from tests.harness.openbao.cluster import RaftCluster
 from tests.harness.openbao.server_program import OPENBAO, program
 
-from bao_backup.flows.catalog.concurrent import CONCURRENCY
+from bao_backup.flows.storage.read import CONCURRENCY
 from bench.comparison import most_memory, timed
 from bench.contenders import PROGRAM
 from bench.plan import Plan, in_turn

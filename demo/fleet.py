@@ -15,12 +15,12 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.documents.history import KEPT_SLOTS, PastSlot, SlotState, with_slot
+from bao_backup.core.documents.slot_history import KEPT_SLOTS, PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, UpkeepStatus
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Delivery
 from bao_backup.core.notify.ledger import notice_of
-from bao_backup.core.schedule.expiry import Credential, Expiry
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry
 from bao_backup.managers.health import HealthBoard, KnownCluster
 from bao_backup.managers.http import serving_web
 from bao_backup.managers.page import StatusPage

@@ -16,7 +16,7 @@ import pytest
 _FIRST = (
     *("tests/servers/restore/", "tests/servers/balancers/", "tests/servers/barrier/", "tests/managers/"),
     *("tests/servers/test_", "tests/servers/policies/", "tests/deploy/"),
-    *("tests/contracts/recovery/", "tests/year/"),
+    *("tests/contracts/secrets/", "tests/year/"),
 )
 
 

@@ -17,8 +17,8 @@ from tests.cli.conftest import command, server, world  # noqa: F401 - fixtures
 from tests.project.tree import ROOT
 
 from bao_backup.adapters.local.database import DATABASE, Access, Database
-from bao_backup.adapters.local.exclusive import hold
-from bao_backup.adapters.local.published import PublishedFindings
+from bao_backup.adapters.local.locks import hold
+from bao_backup.adapters.local.manager_files import PublishedFindings
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.notify.ledger_file import LedgerFile
 from bao_backup.adapters.storage.file.store import FolderStore

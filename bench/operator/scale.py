@@ -21,7 +21,7 @@ from tests.harness.kubernetes.pod_fates import Succeeds
 from tests.harness.kubernetes.stand_in_node import StandInNode
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.api.names import CLUSTER
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER
 
 START, PEAK, STARTED = 60, 300, 30
 STATUS, JOB, TIME_TO_LIVE = "patch openbaoclusters/status", "create jobs", "patch jobs"

@@ -15,14 +15,14 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.storage import expiries_of_credentials, login_in_words, open_store
 from bao_backup.adapters.system import SystemClock, read_secret_folder, require_credentials
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.settings import BackupLocation, OwnBackups, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, expiry_of
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.flows.cancellation import Cancellation
@@ -163,9 +163,9 @@ def connect(settings: ServerAccess) -> Bao:
     from bao_backup.adapters.openbao import HttpBao
 
     def prove_identity(auth: Auth) -> Mapping[str, str]:
-        from bao_backup.adapters.storage import server_logins
+        from bao_backup import cloud_auth
 
-        return server_logins.prove_identity(auth)
+        return cloud_auth.prove_identity(auth)
 
     auth = settings.auth
     # `isdir` is also False if the folder is not readable.
@@ -186,8 +186,8 @@ def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedSe
 
     Raises DrillServerMissingError if none fits a backup of this release, NotIsolatedError.
     """
+    from bao_backup.adapters.drill.isolated_server import NamespacedServer
     from bao_backup.adapters.drill.programs import find_program
-    from bao_backup.adapters.drill.server import NamespacedServer
     from bao_backup.adapters.openbao.setup import HttpServerSetup
 
     server = NamespacedServer(find_program(program, backup))

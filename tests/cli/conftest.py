@@ -12,7 +12,7 @@ from tests.harness.ports import free_ports
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.cli.main import main
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 Command = Callable[..., Answer]
 #: Restores ask a development server again at once, and wait for no dead one.

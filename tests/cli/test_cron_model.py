@@ -16,7 +16,7 @@ from tests.cli.commands.test_loss_by_restore import Story
 from tests.cli.commands.test_verify import flip
 from tests.harness.receivers import Hook
 
-from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
+from bao_backup.core.notify.ledger import UNDELIVERABLE_AFTER
 
 #: Set MODEL_SEEDS to search further.
 SEEDS = range(int(os.environ.get("MODEL_SEEDS", "2")))

@@ -8,8 +8,7 @@ import click
 import pytest
 
 from bao_backup.cli.command_table import COMMANDS, COMMON_COMMANDS
-from bao_backup.cli.help.examples import Epilog
-from bao_backup.cli.help.sections import COMMON_OPTIONS, SHORT_LIST, TITLES
+from bao_backup.cli.help.screens import COMMON_OPTIONS, SHORT_LIST, TITLES, Epilog
 from bao_backup.cli.printed_commands import options_by_name
 from bao_backup.cli.program import program
 

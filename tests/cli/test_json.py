@@ -9,7 +9,7 @@ from tests.cli.world import DAY, FIRST
 from tests.upgrades.releases import RELEASES, listed, unpack
 
 from bao_backup.cli.program import program
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import attestation_key
 
 JSON = ("--output", "json")

@@ -10,8 +10,8 @@ from tests.cli.source_texts import source_texts
 from bao_backup.cli.aliases import JSON, LATEST
 from bao_backup.cli.printed_commands import find_command, options_by_name
 from bao_backup.cli.program import program
-from bao_backup.core.errors import terms as cluster_terms
-from bao_backup.core.restore import terms as restore_terms
+from bao_backup.core.errors import rewording as cluster_terms
+from bao_backup.core.restore import rewording as restore_terms
 
 pytestmark = pytest.mark.thorough
 

@@ -13,17 +13,17 @@ import pytest
 from msgspec.structs import asdict
 from tests.cli.world import FIRST, both
 
-from bao_backup.cli.commands.catalog.prune import policy_options
+from bao_backup.cli.commands.retention.prune import policy_options
 from bao_backup.cli.program import program
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.drill import drill_options
 from bao_backup.cli.selection.keys import KeySource
 from bao_backup.cli.selection.restore import RestoreChoice, settings_of
 from bao_backup.cli.selection.snapshot import find_snapshot
-from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.resolve.overrides import retention_with
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 
 RULES = (
     "--max-count",

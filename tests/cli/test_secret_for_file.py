@@ -26,8 +26,8 @@ from bao_backup.adapters.kubernetes.crds.crds import cluster_crd
 from bao_backup.adapters.openbao.connection import tls_context
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.program import COMMANDS, program, variable_of
-from bao_backup.cli.unquoted import names_file
-from bao_backup.core.run.environment import from_environment
+from bao_backup.cli.unquoted_secrets import names_file
+from bao_backup.core.run.settings import from_environment
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.executor.keys.source import KeySource
 from bao_backup.file_names import NOT_SHOWN
@@ -235,7 +235,7 @@ def variables_in_source():
         words = {
             word for word in re.findall(r'"([A-Z][A-Z0-9_]+)"', file.read_text()) if named.fullmatch(word)
         }
-        if file.parts[-2:] == ("selection", "server.py"):  # it adds the prefixes
+        if file.parts[-2:] == ("selection", "server_options.py"):  # it adds the prefixes
             words = {prefix + word for word in words for prefix in ("BAO_", "VAULT_")}
         found |= words
     return sorted(word for word in found if "_" in word or word == "KUBECONFIG")

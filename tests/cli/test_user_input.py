@@ -29,7 +29,7 @@ OWN = {
     "adapters/documents.py": "one number of a document that was read",
     "adapters/drill/": "/proc, and the files of a drill's server",
     "adapters/kubernetes/api/connection.py": "the pod's namespace and token",
-    "adapters/kubernetes/crds/schedules.py": "the package tzdata",
+    "adapters/kubernetes/crds/cel.py": "the package tzdata",
     "adapters/local/": "the state directory",
     "adapters/snapshot_file.py": "a snapshot, as a stream",
     "adapters/storage/s3/endpoints.py": "the package botocore",
@@ -37,7 +37,7 @@ OWN = {
     "cli/commands/init/": "what it wrote",
     "cli/commit.py": "this package",
     "pages/rendering.py": "this package",
-    "terminal/install_commands.py": "this package",
+    "terminal/errors.py": "this package",
 }
 PARSERS = {"load", "load_all", "loads", "safe_load", "safe_load_all", "full_load"}
 

@@ -12,7 +12,7 @@ from tests.harness.receivers import Hook
 
 from bao_backup.core.check.report import CheckReport, result_of, warned
 from bao_backup.executor.tasks import table
-from bao_backup.executor.tasks.frame import TaskKind
+from bao_backup.executor.tasks.runner import TaskKind
 
 TASKS = ["backup", *(kind.doing for kind in vars(table).values() if isinstance(kind, TaskKind))]
 

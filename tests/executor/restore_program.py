@@ -21,7 +21,7 @@ from tests.executor.signalling import signal_run
 
 from bao_backup.core.restore.settings import from_environment
 from bao_backup.executor.restore import RestorePorts, run_restore
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.ports import Bao, Store
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import connect, store_of_location

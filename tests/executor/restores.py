@@ -7,6 +7,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from tests.fakes.server import BaoFault, MemoryBao
 from tests.flows.restore.site import PLACE, RestoreSite
 
 from bao_backup.adapters.system import SystemClock
@@ -16,9 +17,8 @@ from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
 from bao_backup.executor.restore import RestoreOutcome, RestorePorts, run_restore
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.ports import Bao, Clock, Store
-from bao_backup.testing.server import BaoFault, MemoryBao
 
 SECRET = "hvs.do-not-tell"
 QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=0.3, settle_wait=120)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from msgspec.structs import replace
+from tests.fakes.server import MemoryBao
 from tests.flows.site import KEY, SLOT, Site
 
 from bao_backup.adapters.system import SystemClock
@@ -19,7 +20,6 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.executor.backup import Ports, RunOutcome, run_backup
 from bao_backup.ports import Bao, Clock, Store
-from bao_backup.testing.server import MemoryBao
 
 SECRET = "hvs.do-not-tell"
 SETTINGS = RunSettings(

@@ -12,23 +12,23 @@ from msgspec.structs import replace
 from tests.cli.commands.test_diff import archive
 from tests.executor.runs import SECRET, SETTINGS, Run
 from tests.executor.signalling import SignallingClock, signal_run
-from tests.flows.backup.test_retention import rewrite
-from tests.flows.catalog.test_inventory_watch import holding
+from tests.fakes.server import BaoFault, MemoryBao
+from tests.fakes.store import Fault, FaultyStore
+from tests.flows.retention.test_inventory_watch import holding
+from tests.flows.retention.test_plan import rewrite
 from tests.flows.site import EARLIER, KEY, SLOT
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import parse_key, receipt_key
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.errors.storage import StorageDeniedError, StorageFullError, StorageUnavailableError
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Outcome
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.objects import Stored
-from bao_backup.testing.server import BaoFault, MemoryBao
-from bao_backup.testing.store import Fault, FaultyStore
 
 
 @pytest.fixture

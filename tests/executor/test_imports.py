@@ -13,13 +13,12 @@ from tests.cli.world import World, plain_environment
 from tests.contracts.storage.stores import s3_credentials
 
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.restore import settings as of_restore
-from bao_backup.core.run.environment import to_environment
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.settings import RunSettings, to_environment
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.providers import Provider
 
@@ -61,7 +60,7 @@ UNUSED_BY_BACKUPS = {
     "bao_backup.executor.restore",
     "bao_backup.executor.tasks",
     "bao_backup.flows.barrier",
-    "bao_backup.flows.catalog.reading",
+    "bao_backup.flows.verify.reader",
     "bao_backup.flows.check",
     "bao_backup.flows.restore",
 }

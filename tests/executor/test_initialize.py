@@ -6,6 +6,7 @@ from contextlib import nullcontext
 import pytest
 from msgspec.structs import replace
 from tests.executor.new_servers import OLD_KEYS, MemoryServers
+from tests.fakes.store import Fault, FaultyStore
 from tests.flows.restore.site import RestoreSite
 from tests.flows.site import EARLIER
 
@@ -21,9 +22,8 @@ from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.executor.restore import RestorePorts, execute_restore
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.initialize import CheckedKeys
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.store import Fault, FaultyStore
 
 QUICK = RestoreRetryPolicy(
     pause=0.001, leader_wait=0.05, settle_wait=0.05, join_wait=0.2, automatic_join_wait=0.02

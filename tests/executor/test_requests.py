@@ -8,17 +8,16 @@ from datetime import timedelta
 import pytest
 from msgspec.structs import replace
 from tests.executor.runs import SETTINGS, Run
+from tests.fakes.store import FaultyStore
 from tests.flows.backup.test_signatures import make_key
 from tests.flows.site import EARLIER, KEY, PREFIX, SLOT
 
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import backup_key, pin_key, receipt_key
 from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, decode_receipt, encode_receipt
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.flows.backup.orphans import delete_orphaned_statements
-from bao_backup.flows.backup.prune import carry_out
-from bao_backup.flows.backup.retention import HELD, justified_plan
-from bao_backup.testing.store import FaultyStore
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.flows.retention.plan import HELD, justified_plan
+from bao_backup.flows.retention.prune import carry_out, delete_orphaned_statements
 
 
 class Counting(FaultyStore):

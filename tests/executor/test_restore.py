@@ -9,6 +9,8 @@ import pytest
 from msgspec.structs import replace
 from tests.executor.restores import SECRET, RestoreRun
 from tests.executor.signalling import SignallingClock, signal_run
+from tests.fakes.server import BaoFault
+from tests.fakes.store import Fault, FaultyStore
 from tests.flows.restore.site import FOREIGN, PLACE, sha256
 from tests.flows.site import EARLIER
 
@@ -20,8 +22,6 @@ from bao_backup.core.errors.server import LeaderError, LoginError
 from bao_backup.core.errors.storage import StorageUnavailableError
 from bao_backup.core.restore.settings import BackupChoice, RestoreSettings
 from bao_backup.core.run.outcome import Outcome
-from bao_backup.testing.server import BaoFault
-from bao_backup.testing.store import Fault, FaultyStore
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from tests.flows.site import KEY
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.result import decode_result
-from bao_backup.executor.result_file import write_result
+from bao_backup.executor.runner import write_result
 
 
 @pytest.fixture

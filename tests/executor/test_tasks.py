@@ -14,7 +14,7 @@ from tests.cli.world import TIMEOUT, finish, start
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.core.errors.base import DeadlineError
-from bao_backup.executor.tasks.frame import TaskKind, run_task
+from bao_backup.executor.tasks.runner import TaskKind, run_task
 from bao_backup.terminal.progress import LogReporter
 
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from msgspec.structs import replace
+from tests.fakes.store import FaultyStore, MemoryStore
 
 from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.ports import Store
-from bao_backup.testing.store import FaultyStore, MemoryStore
 
 
 class MisreadStore(FaultyStore):

@@ -9,23 +9,23 @@ from functools import cache
 
 import msgspec
 from tests.core.snapshot.archives import prove
+from tests.fakes.server import BaoFault, MemoryBao, MemoryCluster
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 from tests.flows.runs import run_to
 
-from bao_backup.core.catalog.attestation import SigningKey
+from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import parse_attestation_key, parse_history_key, parse_key, receipt_key
 from bao_backup.core.catalog.receipt import decode_receipt
-from bao_backup.core.catalog.retention import Plan
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
+from bao_backup.core.retention.plan import Plan
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.writer import build_archive
-from bao_backup.flows.backup.retention import justified_plan
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
 from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.retention.plan import justified_plan
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
-from bao_backup.testing.server import BaoFault, MemoryBao, MemoryCluster
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
 
 PREFIX = "default/prod"
 EARLIER = f"{PREFIX}/2026-11-22T01-00-00Z-00000001.snap"

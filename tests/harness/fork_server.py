@@ -23,7 +23,7 @@ from tests.harness import isolation
 
 import bao_backup
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.schema.struct_info import struct_info
+from bao_backup.core.documents.schema.scalars import struct_info
 
 #: What the program imports only when it needs it, and needs often.
 LAZY = (
@@ -34,7 +34,15 @@ LAZY = (
     "_strptime",
 )
 #: These load a cloud's library, which takes its metadata address from the variables at the import.
-NOT_YET = ("__main__", "federation", "profile", "token_services", "logins.aws", "logins.azure", "logins.gcp")
+NOT_YET = (
+    "__main__",
+    "federation",
+    "profile",
+    "token_services",
+    "cloud_auth.aws",
+    "cloud_auth.azure",
+    "cloud_auth.gcp",
+)
 
 
 def prepare():

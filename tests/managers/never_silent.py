@@ -18,7 +18,7 @@ from tests.managers.serving import TIMEOUT, command
 from tests.managers.site import SELDOM
 
 from bao_backup.core.documents.status import BackupStatus, Condition, ObservedSchedule, UpkeepStatus
-from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.schedule.credential_expiry import Expiry
 
 
 class Situation(NamedTuple):

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World, _Clock
 
-from bao_backup.adapters.kubernetes.runtime.refusals import PATIENCE, Refusals
+from bao_backup.adapters.kubernetes.runtime.write_failures import PATIENCE, Refusals
 from bao_backup.core.errors.kubernetes import (
     KubernetesDeniedError,
     KubernetesRefusedError,
     KubernetesUnreachableError,
 )
 from bao_backup.core.health.finding import Code, found
-from bao_backup.core.health.published import decode_findings, encode_findings
+from bao_backup.core.health.fleet import decode_findings, encode_findings
 from bao_backup.managers.health import HealthBoard, KnownCluster
 
 

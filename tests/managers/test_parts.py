@@ -25,7 +25,7 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.observed import DeleteRun, RunState
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.environment import to_environment
+from bao_backup.core.run.settings import to_environment
 from bao_backup.managers.embedded import figures_of
 from bao_backup.managers.http import serving_web
 from bao_backup.managers.logs import LineLog

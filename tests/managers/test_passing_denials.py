@@ -10,8 +10,8 @@ from tests.adapters.kubernetes.runtime.site import NAMESPACE, Site
 from tests.harness.kubernetes.api_rules import failure
 from tests.managers.test_leader import PATIENCE, until
 
-from bao_backup.adapters.kubernetes.runtime import refusals
-from bao_backup.adapters.kubernetes.runtime.lease import Lease
+from bao_backup.adapters.kubernetes.runtime import write_failures
+from bao_backup.adapters.kubernetes.runtime.leader_election import Lease
 from bao_backup.managers import operator
 from bao_backup.managers.leader import OperatorLeader
 from bao_backup.managers.logs import LineLog
@@ -34,7 +34,7 @@ def test_a_standby_that_is_denied_the_lease(monkeypatch):
             )
             await until(lambda: "KubernetesDenied" in log.getvalue())
             assert manager.health.own_findings() == ()
-            clock.advance(refusals.PATIENCE.total_seconds())
+            clock.advance(write_failures.PATIENCE.total_seconds())
             await until(manager.health.own_findings)
             assert [each.code for each in manager.health.own_findings()] == ["WritesRefused"]
             site.well()
@@ -97,7 +97,7 @@ def test_a_leader_that_is_denied_one_namespace():
             )
             await leader.begin()
             assert (leader.source.complete, leader.source.findings()) == (False, ())
-            clock.advance(refusals.PATIENCE.total_seconds())
+            clock.advance(write_failures.PATIENCE.total_seconds())
             assert leader.source.complete
             assert [each.code for each in leader.source.findings()] == ["DocumentsUnreadable"]
 

@@ -16,7 +16,7 @@ from tests.harness.receivers import Hook
 from tests.managers.serving import TIMEOUT, command, serving
 from tests.managers.site import SELDOM, UID
 
-from bao_backup.adapters.devserver.content import Secret
+from bao_backup.adapters.devserver.records import Secret
 from bao_backup.adapters.keys.ed25519 import generate_key
 from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import DATABASE, Database

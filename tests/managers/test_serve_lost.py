@@ -8,7 +8,7 @@ import pytest
 from tests.harness.receivers import Hook
 from tests.managers.serving import ask, serving
 
-from bao_backup.adapters.local.exclusive import manager_runs
+from bao_backup.adapters.local.locks import manager_runs
 from bao_backup.core.errors.base import InternalError
 
 pytestmark = pytest.mark.servers

@@ -11,12 +11,12 @@ import pytest
 from demo.fleet import cluster, clusters, showing
 from tests.harness.chromium import DESKTOP, PHONE, Tab, chromium
 
-from bao_backup.core.catalog import report
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.evidence import DrilledBackup
-from bao_backup.core.catalog.holds import Hold, HoldKind, Release
+from bao_backup.core.attestations.predicates import DrilledBackup
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
 from bao_backup.core.health.finding import Code, found
+from bao_backup.core.report import report
+from bao_backup.core.retention.holds import Hold, HoldKind, Release
 from bao_backup.pages.report import format_page
 from bao_backup.pages.status import Event
 

@@ -39,7 +39,7 @@ POLICIES = StorePolicies(tray_bundle)
     "adapters/storage/tray/__init__.py": "",
     "adapters/storage/tray/open.py": """
 from bao_backup.adapters.storage.adapter import StoreAdapter
-from bao_backup.testing.store import MemoryStore
+from tests.fakes.store import MemoryStore
 
 
 def open_tray(target, credentials, again):

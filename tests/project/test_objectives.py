@@ -45,10 +45,9 @@ def test_only_one_module_reads_the_objectives(modules):
 
 
 def test_whoever_calls_something_overdue_has_asked_it(modules):
-    """By the function, or by a module that passes on its answer."""
+    """No module calculates a deadline of its own."""
     judges = using(modules, "judge_objectives")
-    assert judges >= {"core/health/cluster.py", "core/health/target.py", "core/health/verdict.py"}
-    told = {"core/health/backups.py", "core/health/upkeep.py"}  # `cluster.py` gives them the deadlines
+    assert judges >= {"core/health/cluster.py", "core/health/targets.py", "core/health/objectives.py"}
     finders = {
         module
         for module, tree in modules.items()
@@ -56,10 +55,6 @@ def test_whoever_calls_something_overdue_has_asked_it(modules):
         if isinstance(node, ast.Call) and ast.unparse(node.func) == "found"
         if "overdue" in ast.unparse(node.args[0]).lower()
     }
-    assert finders - judges == told
-    assert using(modules, "Deadline") - judges <= {
-        HOME,
-        "core/health/deadlines.py",
-        "core/health/fleet.py",
-        *told,
-    }
+    assert finders
+    assert finders <= judges
+    assert using(modules, "Deadline") - judges <= {"core/health/fleet.py"}

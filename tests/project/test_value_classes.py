@@ -18,7 +18,7 @@ MOST = 4
 REASONS: dict[str, frozenset[str]] = {
     "the same object as each runtime keeps it, as a decision sees it, and as people are shown it": frozenset(
         {
-            *("CachedCluster", "CachedRestore", "ClusterRow", "_Cluster", "_MemoryRestore"),
+            *("CachedCluster", "CachedRestore", "ClusterRow"),
             *("Observed", "ObservedRestore", "ClusterView", "SeenRestore", "ClusterFigures"),
             "KnownCluster",
         }
@@ -84,7 +84,6 @@ REASONS: dict[str, frozenset[str]] = {
         {"SecretMetadata", "ServerMetadata"}
     ),
     "two tables of a server: its audit devices, and its mounts": frozenset({"AuditDevice", "_Entry"}),
-    "faults of two ports, whose methods have different names": frozenset({"BaoFault", "Fault"}),
 }
 
 

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from bao_backup.core.check.report import LineState
 from bao_backup.core.documents.restore import RestorePhase
-from bao_backup.flows.catalog.verify import VerifyVerdict
+from bao_backup.flows.verify.verify import VerifyVerdict
 from bao_backup.terminal.table import COLOURS, LEAST_TEXT, SHORTENED, Layout, format_table
 
 KEY = "default/prod/2026-11-22T02-00-00Z-5c7ad90e.snap"

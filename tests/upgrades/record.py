@@ -44,8 +44,8 @@ SIGN_RECEIPT = """
 import pathlib, sys
 from bao_backup.adapters.keys.ed25519 import read_signing_key
 from bao_backup.adapters.storage.folder.store import FolderStore
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.flows.catalog.signatures import sign_receipt
+from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.attestations.signatures import sign_receipt
 store = FolderStore(sys.argv[1])
 sign_receipt(store, read_receipt(store, sys.argv[2]), (), read_signing_key(pathlib.Path(sys.argv[3])))
 """

@@ -10,7 +10,7 @@ from tests.harness.process import wait_until
 from tests.harness.receivers import Hook
 from tests.upgrades.releases import RELEASES, having, lost
 
-from bao_backup.core.health.published import decode_findings
+from bao_backup.core.health.fleet import decode_findings
 
 every_release = pytest.mark.parametrize("commit", having("troubled"))
 

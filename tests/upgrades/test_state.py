@@ -12,9 +12,9 @@ from tests.upgrades.releases import RELEASES, having, listed, lost, unpack
 
 from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import Access, Database
-from bao_backup.adapters.local.exclusive import hold
+from bao_backup.adapters.local.locks import hold
+from bao_backup.adapters.local.migrations import SCHEMA_VERSION
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
-from bao_backup.adapters.local.schema import SCHEMA_VERSION
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 

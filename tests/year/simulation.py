@@ -14,29 +14,29 @@ from datetime import timedelta
 
 from msgspec.structs import replace
 from tests.core.reconcile.backup.world import DAY, MIDNIGHT, World
+from tests.fakes.server import MemoryBao, MemoryCluster
+from tests.fakes.store import MemoryStore
 from tests.flows.backup.test_signatures import make_key
 from tests.flows.site import Listener
 
 from bao_backup.core.catalog.names import Task, task_of_run
-from bao_backup.core.catalog.scrub import ScrubPolicy
 from bao_backup.core.documents.signing import SIGNING_KEY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.result import decode_result, encode_result, failed
+from bao_backup.core.verify.scrub import ScrubPolicy
 from bao_backup.executor.backup import Ports, execute_backup
-from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.drill import DrillOrder
 from bao_backup.executor.tasks.scrub import ScrubOrder
 from bao_backup.executor.tasks.table import DRILL, SCRUB
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.flows.catalog.report import ReportFlow
-from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.report.report import ReportFlow
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.server import MemoryBao, MemoryCluster
-from bao_backup.testing.store import MemoryStore
+from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.wiring import trusted_keys_of
 
 #: The objectives are those of the manual.

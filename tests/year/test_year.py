@@ -10,13 +10,13 @@ from tests.flows.drill.memory_server import MemoryDrillServer
 from tests.harness.openbao.server_program import OPENBAO
 from tests.year.simulation import Year
 
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.errors.drill import DrillFailedError
-from bao_backup.core.health.verdict import verdict_of
+from bao_backup.core.health.objectives import verdict_of
 from bao_backup.executor.discard import discard_backup
 from bao_backup.executor.tasks import drill
-from bao_backup.flows.catalog.holds.release import release
-from bao_backup.flows.catalog.verify import VerifyFlow
+from bao_backup.flows.retention.release import release
+from bao_backup.flows.verify.verify import VerifyFlow
 
 pytestmark = pytest.mark.servers
 

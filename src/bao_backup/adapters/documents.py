@@ -15,8 +15,8 @@ from typing import Any, NamedTuple, TextIO
 import yaml
 
 from bao_backup.core.decoding import LimitError, name_look_alike
+from bao_backup.core.documents.api_groups import GROUPS
 from bao_backup.core.documents.cluster import API_VERSION, CLUSTER_KIND
-from bao_backup.core.documents.groups import GROUPS
 from bao_backup.core.documents.restore import RESTORE_KIND
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 from bao_backup.file_names import shown_name

@@ -16,26 +16,26 @@ from bao_backup.api.catalogue import Catalogue, open_catalogue
 from bao_backup.api.drills import Keys
 from bao_backup.api.operation import Progress
 from bao_backup.api.secrets import OpenBackup, SecretDifference, SecretEntry, SecretValue, open_snapshot
-from bao_backup.api.server import Server
+from bao_backup.api.server_access import Server
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.retention import Plan as RetentionPlan
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.check.report import CheckLine, CheckReport, LineState
 from bao_backup.core.drill.result import DrillLevel, DrillResult
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.recovery.history import ChangeKind, SecretChange, UnopenedBackup
-from bao_backup.core.recovery.plan import Action as RestoreAction
-from bao_backup.core.recovery.plan import Step as RestoreStep
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
+from bao_backup.core.retention.plan import Plan as RetentionPlan
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result, RetentionOutcome
+from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
+from bao_backup.core.secrets.plan import Action as RestoreAction
+from bao_backup.core.secrets.plan import Step as RestoreStep
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.executor.browse import BackupServer
-from bao_backup.executor.item_restore import RestorePlan
-from bao_backup.flows.barrier.history import History
-from bao_backup.flows.catalog.scrub import ScrubOutcome
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.executor.secrets.restore import RestorePlan
+from bao_backup.flows.secrets.history import History
+from bao_backup.flows.verify.scrub import ScrubOutcome
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 
 __all__ = [
     "BackupServer",

@@ -15,53 +15,51 @@ from bao_backup.adapters.local.restore_lock import RestoreTarget
 from bao_backup.adapters.new_file import check_new_file
 from bao_backup.api import tasks
 from bao_backup.api.drills import Keys, drill
-from bao_backup.api.files import paths_of
-from bao_backup.api.history import find_changes
-from bao_backup.api.operation import OnProgress, operation
+from bao_backup.api.operation import OnProgress, operation, paths_of
 from bao_backup.api.restores import key_check, plan_cluster_restore, restore_cluster
 from bao_backup.api.secrets import OpenBackup
-from bao_backup.api.server import Server, access_of
+from bao_backup.api.secrets_history import find_changes
+from bao_backup.api.server_access import Server, access_of
 from bao_backup.api.targets import ClusterTargets, OpenPlace, ProgramAdvice
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.name_matching import key_in
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.retention import Plan as RetentionPlan
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.catalog.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
 from bao_backup.core.catalog.selection import ORDINARY, Selection
-from bao_backup.core.catalog.spellings import key_in
 from bao_backup.core.check.report import CheckReport
-from bao_backup.core.documents.recipient_lists import read_recipients
+from bao_backup.core.documents.encryption import read_recipients
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.restore.initialization import CompletedInit, InitProposal
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, RestoreSettings
+from bao_backup.core.retention.plan import Plan as RetentionPlan
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.request import kind_of_trigger, trigger_of_class
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS, ScrubPolicy
 from bao_backup.executor.backup import Ports, execute_backup
 from bao_backup.executor.download import download_to
-from bao_backup.executor.enclosing import refuse_cluster_folder
 from bao_backup.executor.restore import RestorePorts
-from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.targets.enclosing import refuse_cluster_folder
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.executor.tasks.check import prepare_check
 from bao_backup.file_names import absolute_name
-from bao_backup.flows.barrier.history import History
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM
-from bao_backup.flows.catalog.fork_sides import find_fork
-from bao_backup.flows.catalog.lookup import Lookup
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.flows.catalog.replaced_cluster import find_replacement
-from bao_backup.flows.catalog.scrub import ScrubOutcome
-from bao_backup.flows.catalog.stand_ins import Copies
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
+from bao_backup.flows.catalog.latest_checks import find_fork, find_replacement
 from bao_backup.flows.restore.initialize import CheckKeys
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.secrets.history import History
+from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.targets.failover import Copies
+from bao_backup.flows.targets.lookup import Lookup
+from bao_backup.flows.verify.scrub import ScrubOutcome
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow
 from bao_backup.ports import Reporter
 from bao_backup.wiring import identities_in, read_trusted_keys, store_of_location, trusted_keys_of
 

@@ -12,12 +12,12 @@ from bao_backup.core.drill.canary import parse_canary
 from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.executor.keys.source import KeySource
-from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.drill import DrillOrder
 from bao_backup.executor.tasks.table import DRILL
 from bao_backup.file_names import absolute_name
-from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.source import SnapshotSource
 
 
 @dataclass(frozen=True, kw_only=True)

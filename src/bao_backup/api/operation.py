@@ -1,10 +1,15 @@
-"""Runs one operation of the API: its progress goes to the caller's callback, which can also cancel it."""
+"""Runs one operation of the API: its progress goes to the caller's callback, which can also cancel it.
+
+The files that the API's callers name.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+import os
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from pathlib import Path
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import BaoBackupError
@@ -70,3 +75,8 @@ def operation(progress: OnProgress | None, seconds: float | None = None) -> Iter
     except BaseException:
         cancellation.cancel("cancelled by the caller")
         raise
+
+
+def paths_of(given: Iterable[Path] | Path | str) -> tuple[Path, ...]:
+    """The paths of an argument that takes several. A single one is not split into its characters."""
+    return (Path(given),) if isinstance(given, str | os.PathLike) else tuple(map(Path, given))

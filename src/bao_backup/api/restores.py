@@ -16,7 +16,7 @@ from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import RestoreSettings
-from bao_backup.executor.keys.for_servers import check_unseal_keys, require_key_files
+from bao_backup.executor.keys.validation import check_unseal_keys, require_key_files
 from bao_backup.executor.restore import RestorePorts, execute_restore, plan_restore
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.initialize import CheckKeys

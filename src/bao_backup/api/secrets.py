@@ -14,28 +14,26 @@ import msgspec
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.api.drills import Keys, source_of
-from bao_backup.api.files import paths_of
-from bao_backup.api.operation import OnProgress, operation
-from bao_backup.api.server import Server, access_of
-from bao_backup.core.barrier.gaps import Gaps
+from bao_backup.api.operation import OnProgress, operation, paths_of
+from bao_backup.api.server_access import Server, access_of
 from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
+from bao_backup.core.secrets.gaps import Gaps
 from bao_backup.executor.browse import BackupServer, serve_backup
-from bao_backup.executor.item_restore import ItemRequest, ItemRestore, RestorePlan, plan_of
-from bao_backup.flows.barrier.compare import ComparedBackup, compare_secrets
-from bao_backup.flows.barrier.damage import raise_if_damaged
-from bao_backup.flows.barrier.engines import check_named, locate
-from bao_backup.flows.barrier.listing import ListedSecret, list_secrets
-from bao_backup.flows.barrier.secrets import read_secret
-from bao_backup.flows.barrier.spill import Repeatable
-from bao_backup.flows.barrier.structure import compare_structure, has_path
-from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
-from bao_backup.flows.catalog.source import SnapshotSource, open_source
-from bao_backup.flows.catalog.stand_ins import Copies, read_any
-from bao_backup.flows.recovery.many import ManyRestore
-from bao_backup.flows.recovery.one import OneRestore
+from bao_backup.executor.secrets.restore import ItemRequest, ItemRestore, RestorePlan, plan_of
+from bao_backup.flows.barrier.entries import raise_if_damaged
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.secrets.bulk_restore import ManyRestore
+from bao_backup.flows.secrets.diff import ComparedBackup, compare_secrets
+from bao_backup.flows.secrets.diff_structure import compare_structure, has_path
+from bao_backup.flows.secrets.get import check_named, locate, read_secret
+from bao_backup.flows.secrets.listing import ListedSecret, list_secrets
+from bao_backup.flows.secrets.single_restore import OneRestore
+from bao_backup.flows.secrets.spill import Repeatable
+from bao_backup.flows.targets.failover import Copies, read_any
+from bao_backup.flows.verify.reader import unless_damaged, verify_listed
+from bao_backup.flows.verify.source import SnapshotSource, open_source
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import identities_in
 

@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.settings import BackupLocation, OtherSource
-from bao_backup.flows.catalog.across import NamedTarget, Targets
-from bao_backup.flows.catalog.lookup import Lookup
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.targets.listings import NamedTarget, Targets
+from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.ports import Store
 
 

@@ -9,22 +9,22 @@ from zoneinfo import available_timezones
 from msgspec.structs import asdict
 
 from bao_backup.api.operation import OnProgress, operation
-from bao_backup.core.catalog.retention import Plan
-from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
-from bao_backup.core.catalog.scrub import ScrubPolicy
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.base import error_type_of
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.retention.plan import Plan
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.text import count_in_words
-from bao_backup.executor.destination import destination_of
-from bao_backup.executor.selected import SelectedBackups
+from bao_backup.core.verify.scrub import ScrubPolicy
+from bao_backup.executor.targets.destination import destination_of
+from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.copy import CopyOrder
 from bao_backup.executor.tasks.prune import PruneOrder
 from bao_backup.executor.tasks.scrub import ScrubOrder
 from bao_backup.executor.tasks.table import COPY, PRUNE, SCRUB
-from bao_backup.flows.catalog.scrub import ScrubOutcome
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.flows.verify.scrub import ScrubOutcome
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 
 
 def scrub(selected: SelectedBackups, policy: ScrubPolicy, progress: OnProgress | None) -> ScrubOutcome:

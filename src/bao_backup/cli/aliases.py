@@ -12,9 +12,9 @@ from itertools import islice
 
 import click
 
-from bao_backup.cli.habits import is_foreign_option
 from bao_backup.cli.printed_commands import Part, find_command, options_by_name, split_arguments
-from bao_backup.cli.unquoted import refuse_split_secret
+from bao_backup.cli.suggestions import is_foreign_option
+from bao_backup.cli.unquoted_secrets import refuse_split_secret
 from bao_backup.core.errors.configuration import ConfigurationError
 
 #: An option -> its other name, in every command that has the option. The help lists both.
@@ -147,7 +147,7 @@ def _as_restore_option(part: Part) -> Part:
     if word == "latest":
         return Part("latest", (LATEST,))
     if os.path.isfile(word):
-        from bao_backup.core.catalog.spellings import is_id
+        from bao_backup.core.catalog.name_matching import is_id
 
         if is_id(word):
             why = f"{word} is a file in this folder, and may also be the ID of a stored backup"

@@ -10,7 +10,7 @@ import click
 from click.globals import push_context
 
 if TYPE_CHECKING:  # only restores load it
-    from bao_backup.flows.restore.server import RestoreRetryPolicy
+    from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 T = TypeVar("T")
 

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from bao_backup.flows.restore.server import RestoreRetryPolicy
+    from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 #: The commands that write a result after SIGTERM.
 _LEAVE_RESULTS = frozenset({"backup", "check", "copy", "drill", "prune", "scrub"})

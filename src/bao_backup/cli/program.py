@@ -20,7 +20,7 @@ from bao_backup.cli.command_table import COMMANDS
 from bao_backup.cli.help.screens import add_help, short_help
 from bao_backup.cli.invocation import Invocation, in_context
 from bao_backup.cli.selection.manager import load
-from bao_backup.cli.unquoted import refuse_split_secret
+from bao_backup.cli.unquoted_secrets import refuse_split_secret
 from bao_backup.cli.usage import format_usage_error, usage_error
 from bao_backup.cli.variables import warn_of_ignored_variables
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
@@ -28,11 +28,11 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import withhold_names
 from bao_backup.pipes import reading_once
 from bao_backup.signals import answering_interrupts
-from bao_backup.terminal.error_text import errors_go_to_terminal
+from bao_backup.terminal.errors import errors_go_to_terminal
 from bao_backup.terminal.output import bound_paths, completing_hints, discard_output, print_error
 
 if TYPE_CHECKING:
-    from bao_backup.flows.restore.server import RestoreRetryPolicy
+    from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 NAME = "bao-backup"
 #: The shell's completion script calls the program with this variable.

@@ -6,8 +6,8 @@ import re
 
 import click
 
-from bao_backup.cli.habits import explain_habit
-from bao_backup.cli.unquoted import usage_message
+from bao_backup.cli.suggestions import explain_habit
+from bao_backup.cli.unquoted_secrets import usage_message
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 

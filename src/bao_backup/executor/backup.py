@@ -12,28 +12,27 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
-from bao_backup.core.catalog.continuity import FORK_ADVICE
-from bao_backup.core.catalog.holdings import holdings_of
 from bao_backup.core.catalog.listing import catalogue, count_damaged
 from bao_backup.core.catalog.names import backup_key, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, encryption_stopped, of_one_slot
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
+from bao_backup.core.retention.continuity import FORK_ADVICE
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.result import failed, succeeded
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.schedule.expiry import earliest_first
-from bao_backup.executor.frame import run_framed
-from bao_backup.executor.nesting import describe_nesting
+from bao_backup.core.schedule.credential_expiry import earliest_first
+from bao_backup.core.targets.emptied import holdings_of
 from bao_backup.executor.retention import apply_retention
+from bao_backup.executor.runner import run_framed
+from bao_backup.executor.targets.nesting import describe_nesting
+from bao_backup.flows.attestations.last_checks import PassedDrill, last_drill, last_verification
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
-from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
-from bao_backup.flows.catalog.inventory_watch import InventoryWatch
-from bao_backup.flows.catalog.last_checks import PassedDrill, last_drill, last_verification
-from bao_backup.flows.catalog.sharing import describe_sharing
-from bao_backup.flows.catalog.unmanaged import find_after_change
+from bao_backup.flows.catalog.unmanaged import describe_sharing, find_after_change
+from bao_backup.flows.retention.continuity import InventoryWatch
+from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.wiring import (
@@ -291,7 +290,7 @@ def _find_keys_proof(
     trusted: Sequence[PublicKey],
 ) -> KeysProof | None:
     """Whether known keys open the new backup. An unknown answer does not fail the backup."""
-    from bao_backup.flows.catalog.key_proof import find_last_opening, judge_keys
+    from bao_backup.flows.attestations.key_proof import find_last_opening, judge_keys
 
     try:
         return judge_keys(find_last_opening(store, backups, trusted), receipt.inventory.key_generation)

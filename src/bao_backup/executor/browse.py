@@ -9,17 +9,16 @@ from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from bao_backup.adapters.drill.isolated_server import NamespacedServer
 from bao_backup.adapters.drill.programs import find_program
-from bao_backup.adapters.drill.server import NamespacedServer
 from bao_backup.adapters.openbao.setup import HttpServerSetup
-from bao_backup.core.drill.client import client_environment
+from bao_backup.core.drill.browse_client import client_environment
 from bao_backup.core.drill.server_choice import release_of
 from bao_backup.executor.tasks.drill import new_seal
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.drill.browse import load_for_browsing
-from bao_backup.flows.drill.copy import DrillKeys, prepare_copy, temporary_files
-from bao_backup.flows.drill.server import RestoredServer
+from bao_backup.flows.drill.resealed_copy import DrillKeys, prepare_copy, temporary_files
+from bao_backup.flows.drill.scratch_server import RestoredServer, load_for_browsing
+from bao_backup.flows.verify.source import SnapshotSource
 
 
 @dataclass(frozen=True, kw_only=True)

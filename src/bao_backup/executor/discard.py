@@ -10,26 +10,26 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from bao_backup import __version__
-from bao_backup.core.catalog.evidence import DiscardedBackup
+from bao_backup.core.attestations.predicates import DiscardedBackup
+from bao_backup.core.catalog.name_matching import find_backups, is_id_prefix
 from bao_backup.core.catalog.names import BREAK_GLASS_KIND, PRE_RESTORE_KIND, is_encrypted, short_name
-from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS
-from bao_backup.core.catalog.spellings import find_backups, is_id_prefix
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError, NotASnapshotError
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.errors.keys import ArchiveForgedError, RecordsUnreadableError
 from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.retention.policy import EVIDENCE_DAYS
 from bao_backup.core.snapshot.reader import GZIP_MAGIC
-from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks import drill
-from bao_backup.flows.backup.discard import discard, find_body, refuse_if_held, refuse_if_last_good
 from bao_backup.flows.barrier.prove import prove, raise_if_unreadable
-from bao_backup.flows.catalog.damage import WRONG_BYTES, damage_inside
-from bao_backup.flows.catalog.read import read_small
-from bao_backup.flows.catalog.reading import check_backup, read_contents
-from bao_backup.flows.catalog.source import SnapshotSource, find_receipt
+from bao_backup.flows.retention.discard import discard, find_body, refuse_if_held, refuse_if_last_good
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import read_small
 from bao_backup.flows.transfer.age import AGE_MAGIC
+from bao_backup.flows.verify.damage import WRONG_BYTES, damage_inside
+from bao_backup.flows.verify.reader import check_backup, read_contents
+from bao_backup.flows.verify.source import SnapshotSource, find_receipt
 
 _OF_KEYS = (ArchiveForgedError, RecordsUnreadableError)
 #: Evidence against the backup itself. Every other error means that it was not checked.

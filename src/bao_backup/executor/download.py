@@ -6,9 +6,9 @@ from pathlib import Path
 
 from bao_backup.adapters.new_file import new_file
 from bao_backup.core.snapshot.contents import Contents
-from bao_backup.flows.catalog.download import download, open_download
-from bao_backup.flows.catalog.stand_ins import Copies, read_any
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.targets.failover import Copies, read_any
+from bao_backup.flows.verify.reader import download, open_download
 
 
 def download_to(file: Path, copies: Copies, context: RunContext, *, overwrite: bool) -> Contents:

@@ -16,7 +16,7 @@ from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed, initialized, planned
-from bao_backup.executor.sources import naming_unmounted
+from bao_backup.executor.targets.restore_source import naming_unmounted
 from bao_backup.flows.restore.initialize import InitFlow
 from bao_backup.flows.run_context import RunContext
 

@@ -18,24 +18,24 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.restore import NodesNotJoinedError, RestoreSealedError, RestoreUnknownError
-from bao_backup.core.restore.plan import check_accepted
+from bao_backup.core.restore.dry_run import check_accepted
 from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed, planned, restored
-from bao_backup.executor.frame import run_framed
 from bao_backup.executor.initialize import execute_init, former_servers
 from bao_backup.executor.next_backup import NextBackup
-from bao_backup.executor.sources import LocatedRestore, locate, naming_unmounted
+from bao_backup.executor.runner import run_framed
+from bao_backup.executor.targets.restore_source import LocatedRestore, locate, naming_unmounted
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
-from bao_backup.flows.catalog.read import Readable
+from bao_backup.flows.catalog.hints import Advice, DocumentAdvice
 from bao_backup.flows.restore.initialize import CheckKeys, InitFlow
 from bao_backup.flows.restore.read_only import read_only
 from bao_backup.flows.restore.run import RestoreFlow
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable
 from bao_backup.ports import Bao, Clock, Reporter, Store
 from bao_backup.ports.new_servers import NewServers
 from bao_backup.wiring import (

@@ -5,19 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.catalog.retention import sparing
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.catalog.waiting import count_waiting
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.retention.plan import count_waiting, sparing
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import RetentionOutcome
-from bao_backup.core.schedule.clocks import clock_offset
+from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.text import count_in_words
-from bao_backup.flows.backup import prune
-from bao_backup.flows.backup.retention import justified_plan, refuse_wrong_clock
 from bao_backup.flows.backup.run import CompletedBackup
+from bao_backup.flows.retention import prune
+from bao_backup.flows.retention.plan import justified_plan, refuse_wrong_clock
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Clock, Store
 

@@ -1,4 +1,7 @@
-"""Waits for a cluster's leader."""
+"""Waits for a cluster's leader.
+
+Finds out why a server ended a snapshot before its end.
+"""
 
 from __future__ import annotations
 
@@ -6,10 +9,10 @@ from collections.abc import Callable
 from functools import partial
 from math import inf
 
-from bao_backup.core.errors.base import DeadlineError
-from bao_backup.core.errors.server import LeaderError, ServerAddressError
-from bao_backup.core.server.no_leader import REQUIRED_ACTIONS, decide_cause
-from bao_backup.core.server.nodes import Leader
+from bao_backup.core.errors.base import BaoBackupError, DeadlineError
+from bao_backup.core.errors.server import LeaderError, SealUnavailableError, ServerAddressError, SnapshotError
+from bao_backup.core.errors.verification import ArchiveTruncatedError
+from bao_backup.core.server.nodes import REQUIRED_ACTIONS, Leader, decide_cause
 from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao
@@ -104,3 +107,19 @@ def _limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
     if error.refused and policy.refused_wait < policy.leader_wait:
         return policy.refused_wait, "; --wait DURATION changes this"
     return policy.leader_wait, ""
+
+
+def explain_early_end(error: ArchiveTruncatedError, bao: Bao, leader: Leader) -> BaoBackupError:
+    """The error for an archive that ended early, though the server closed the stream as if it were whole.
+
+    A server with an automatic seal does so when the key service does not encrypt the checksums at the end. It
+    neither answers with an error nor logs one (seen on OpenBao 2.6.2 and 2.7.2).
+    """
+    try:
+        seal = bao.seal(leader)
+    except SnapshotError:
+        return error
+    if not seal.automatic:
+        return error
+    why = f"{error.why}, and the server's seal ({seal.type}) is needed at that point to encrypt the checksums"
+    return SealUnavailableError(f"read the snapshot of {leader.address}", why)

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import Access, Database
-from bao_backup.adapters.local.published import PublishedFindings
+from bao_backup.adapters.local.manager_files import PublishedFindings
 from bao_backup.adapters.local.runtime import LocalRuntime
 from bao_backup.adapters.system import SystemClock, tell_systemd_ready
 from bao_backup.blocking import FILE_SECONDS, OneAtATime
@@ -28,12 +28,12 @@ from bao_backup.core.health.finding import Code
 from bao_backup.core.health.manager import NO_DOCUMENTS, file_findings
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.environment import to_environment
+from bao_backup.core.run.settings import to_environment
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
+from bao_backup.managers.embedded_health import IsolationWatch, LocalClusters, StateWatch
 from bao_backup.managers.health import HealthBoard
-from bao_backup.managers.local_health import IsolationWatch, LocalClusters, StateWatch
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 from bao_backup.managers.watched_files import WatchedFiles

@@ -11,10 +11,9 @@ from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KIN
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.cluster import is_newer
 from bao_backup.adapters.kubernetes.cache.restores import Place
-from bao_backup.adapters.kubernetes.runtime.lost_events import LostEvents
-from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts, last_durations
+from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, RunCounts, last_durations
+from bao_backup.adapters.kubernetes.runtime.events import LostEvents
 from bao_backup.adapters.kubernetes.runtime.restore_runtime import KubernetesRestores
-from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.kubernetes.runtime.staleness import StalenessCheck
 from bao_backup.adapters.kubernetes.runtime.stuck_jobs import RunWatch
@@ -26,9 +25,9 @@ from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.text import count_in_words
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile_restore
-from bao_backup.managers.cluster_health import KubernetesClusters
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures, RestoreFigures
+from bao_backup.managers.operator_health import KubernetesClusters
 from bao_backup.ports import Clock
 
 #: The number of clusters that are reconciled at the same time. Most of the time, they wait for the API

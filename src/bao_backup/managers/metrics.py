@@ -18,7 +18,7 @@ from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.core.health.state import LastBackup, last_backup_of
 from bao_backup.core.reconcile.backup.config_check import CONDITION
 from bao_backup.core.reconcile.backup.fallback import PRIMARY_WORKS
-from bao_backup.core.reconcile.backup.upkeep_table import OF_TARGETS, UPKEEP, Upkeep
+from bao_backup.core.reconcile.backup.maintenance_kinds import OF_TARGETS, UPKEEP, Upkeep
 from bao_backup.core.schedule.duration import parse_duration
 
 LABELS = ("namespace", "name")

@@ -14,8 +14,8 @@ from kubernetes_asyncio.client import Configuration
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import open_client
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.runtime.lease import Lease
-from bao_backup.adapters.kubernetes.runtime.refusals import lasts
+from bao_backup.adapters.kubernetes.runtime.leader_election import Lease
+from bao_backup.adapters.kubernetes.runtime.write_failures import lasts
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.core.values import Value

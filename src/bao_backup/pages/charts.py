@@ -6,7 +6,7 @@ from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple
 
-from bao_backup.core.documents.history import PastSlot, SlotState
+from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
 
 #: In percent of the chart: a few slots are spread out, and get no wider bars.

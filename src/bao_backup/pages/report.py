@@ -7,12 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import NamedTuple
 
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.report import REPORTED_KINDS, Report
-from bao_backup.core.catalog.report_text import LIMITS, cells, finding_in_words, further_tables, summary
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary import PRIMARY
-from bao_backup.core.health.verdict import verdict_of
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.health.objectives import verdict_of
+from bao_backup.core.report.formatting import LIMITS, cells, finding_in_words, further_tables, summary
+from bao_backup.core.report.report import REPORTED_KINDS, Report
 from bao_backup.core.text import time_in_words
 from bao_backup.pages.charts import share
 from bao_backup.pages.rendering import render

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import NamedTuple
 from urllib.parse import urlencode
 
-from bao_backup.core.documents.history import read_history
+from bao_backup.core.documents.slot_history import read_history
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet

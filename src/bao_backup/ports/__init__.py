@@ -6,8 +6,8 @@ restore drills: backups do not load them.
 """
 
 from bao_backup.ports.bao import Bao, SnapshotStream
+from bao_backup.ports.keys import SealKey
 from bao_backup.ports.run import Clock, Detail, Reporter
-from bao_backup.ports.seal_key import SealKey
 from bao_backup.ports.store import Store
 
 __all__ = [

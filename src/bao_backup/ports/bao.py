@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Protocol
 
-from bao_backup.core.schedule.expiry import Lifetimes
+from bao_backup.core.schedule.credential_expiry import Lifetimes
+from bao_backup.core.server.auth_methods import LoginFacts
 from bao_backup.core.server.freshness import LeaderCheck
-from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal

@@ -17,8 +17,12 @@ import msgspec
 
 from bao_backup.blocking import within
 from bao_backup.core.errors.base import BaoBackupError, InternalError, one_line
-from bao_backup.terminal.error_text import errors_go_to_terminal, format_error, format_run_error
-from bao_backup.terminal.install_commands import with_install_commands
+from bao_backup.terminal.errors import (
+    errors_go_to_terminal,
+    format_error,
+    format_run_error,
+    with_install_commands,
+)
 from bao_backup.terminal.table import Layout, format_table
 from bao_backup.terminal.warnings import line_to_print
 

@@ -1,11 +1,14 @@
-"""The reporters for a command's progress."""
+"""The reporters for a command's progress.
+
+A reporter for people who did not ask for --verbose.
+"""
 
 from __future__ import annotations
 
 from contextlib import AbstractContextManager
 from typing import Protocol
 
-from bao_backup.ports import Reporter
+from bao_backup.ports import Detail, Reporter
 
 
 class ScopedReporter(Reporter, AbstractContextManager["ScopedReporter"], Protocol):
@@ -14,3 +17,20 @@ class ScopedReporter(Reporter, AbstractContextManager["ScopedReporter"], Protoco
     def aside(self) -> AbstractContextManager[None]:
         """Hide the progress line while a question is asked."""
         ...
+
+
+class BriefReporter:
+    """Passes everything on, except the messages that are a `Detail`."""
+
+    def __init__(self, reporter: Reporter) -> None:
+        self._reporter = reporter
+
+    def report(self, message: str) -> None:
+        if not isinstance(message, Detail):
+            self._reporter.report(message)
+
+    def progress(self, size: int, total: int | None = None) -> None:
+        self._reporter.progress(size, total)
+
+    def waiting(self, whom: str) -> None:
+        self._reporter.waiting(whom)

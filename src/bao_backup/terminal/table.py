@@ -8,9 +8,9 @@ from typing import NamedTuple
 
 import click
 
-from bao_backup.core.catalog.levels import Level
 from bao_backup.core.catalog.names import short_name
 from bao_backup.core.errors.base import one_line
+from bao_backup.core.verify.levels import Level
 
 GAP = "  "
 #: The text column keeps at least this width before another column is left out.

@@ -10,8 +10,8 @@ from pathlib import Path
 from tests.adapters.drill.test_isolation import NAMESPACE
 
 from bao_backup.adapters.drill import confined
-from bao_backup.adapters.drill.launcher import Executable
 from bao_backup.adapters.drill.libraries import copy_libraries
+from bao_backup.adapters.drill.programs import Executable
 
 
 def test_a_program_with_shared_libraries(tmp_path: Path) -> None:

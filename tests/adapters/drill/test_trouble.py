@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from bao_backup.adapters.drill.trouble import ServerWatch
+from bao_backup.adapters.drill.isolated_server import ServerWatch
 
 #: As OpenBao 2.7.2 and Vault 2.0.1 write it.
 GAVE_UP = '2026-12-25T21:05:18.793Z [ERROR] core: post-unseal setup failed: error="{}"'

@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import DATABASE, SCHEMA_VERSION, Database
 from bao_backup.adapters.local.events import KEPT_EVENTS, EventRow, Events
-from bao_backup.adapters.local.exclusive import hold, manager_runs
+from bao_backup.adapters.local.locks import hold, manager_runs
 from bao_backup.adapters.local.requests import KEPT_REQUESTS, TriggerRequests
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.local.runs import RunTable
@@ -172,7 +172,7 @@ def test_one_manager(tmp_path: Path) -> None:
     """A second manager is refused as long as the first one runs, in the same process or another."""
     folder = tmp_path / "state"
     assert not manager_runs(folder)
-    code = "import sys; from pathlib import Path; from bao_backup.adapters.local.exclusive import hold;"
+    code = "import sys; from pathlib import Path; from bao_backup.adapters.local.locks import hold;"
     code += "hold(Path(sys.argv[1])); print('held', flush=True); sys.stdin.read()"
     other = subprocess.Popen(
         [sys.executable, "-c", code, str(folder)], stdin=subprocess.PIPE, stdout=subprocess.PIPE

@@ -3,7 +3,7 @@
 import fcntl
 import os
 
-from bao_backup.adapters.local.exclusive import hold, manager_runs
+from bao_backup.adapters.local.locks import hold, manager_runs
 
 
 def test_another_command_that_looks_is_no_manager(tmp_path, monkeypatch):

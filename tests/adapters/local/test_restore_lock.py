@@ -20,7 +20,7 @@ from tests.harness.process import wait_until
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters
 from bao_backup.adapters.local.database import DATABASE, Database
-from bao_backup.adapters.local.exclusive import hold
+from bao_backup.adapters.local.locks import hold
 from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 from bao_backup.adapters.local.run_folder import RunFolder
 from bao_backup.adapters.local.runtime import LocalRuntime

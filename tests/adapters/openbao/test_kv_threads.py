@@ -6,7 +6,7 @@ import sys
 #: A second thread decodes just when msgspec has begun to prepare the type of a version for the first.
 PROGRAM = """
 import sys, threading
-from bao_backup.adapters.openbao.recovery.kv import ServerMetadata, VersionedFolder
+from bao_backup.adapters.openbao.secrets.kv import ServerMetadata, VersionedFolder
 
 folder = VersionedFolder.__new__(VersionedFolder)
 

@@ -15,7 +15,7 @@ from tests.adapters.scripted import DRIPPING, End, Script, ScriptedServer, reply
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
-from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.server.auth_methods import LoginFacts
 from bao_backup.core.server.nodes import Leader, NodeState
 from bao_backup.core.snapshot.contents import Seal
 

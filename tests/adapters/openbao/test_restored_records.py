@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from bao_backup.adapters.openbao.recovery.kinds.database import Connections, Roles, StaticRoles
+from bao_backup.adapters.openbao.secrets.kinds.database import Connections, Roles, StaticRoles
 
 CONNECTION = {"plugin_name": "pg", "connection_details": {}}
 ROLE = {"db_name": "pg", "statements": {}, "default_ttl": 0, "max_ttl": 0}

@@ -10,12 +10,12 @@ import pytest
 from tests.adapters.openbao.clients import TOKEN, settings_for
 from tests.adapters.scripted import HEALTHY, End, Script, ScriptedServer, reply
 
-from bao_backup.adapters.openbao.recovery.kv import PlainFolder, VersionedFolder
-from bao_backup.adapters.openbao.recovery.session import Session
+from bao_backup.adapters.openbao.secrets.kv import PlainFolder, VersionedFolder
+from bao_backup.adapters.openbao.secrets.session import Session
 from bao_backup.core.errors.keys import SecretNotWrittenError
 from bao_backup.core.errors.restore import SecretWriteUnknownError
-from bao_backup.core.recovery.item import Item
-from bao_backup.core.recovery.plan import Found, Presence
+from bao_backup.core.secrets.item import Item
+from bao_backup.core.secrets.plan import Found, Presence
 
 PLAIN = partial(PlainFolder, mismatch="")
 VERSIONED = partial(VersionedFolder, mismatch="", overwrite=False, blind=True)

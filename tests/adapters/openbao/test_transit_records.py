@@ -1,11 +1,11 @@
-"""A transit key is restored only from two records that fit together. Real ones: `tests/servers/recovery`."""
+"""A transit key is restored only from two records that fit together. Real ones: `tests/servers/secrets`."""
 
 import json
 from types import SimpleNamespace
 
 import pytest
 
-from bao_backup.adapters.openbao.recovery.kinds.transit import Keys
+from bao_backup.adapters.openbao.secrets.kinds.transit import Keys
 
 VERSION = {"key": "c2VjcmV0", "time": "2026-11-22T02:00:00Z", "creation_time": 1795312800}
 FLAGS = dict.fromkeys(("exportable", "allow_plaintext_backup", "deletion_allowed"), False)

@@ -10,7 +10,7 @@ from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer, jso
 
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError, WrongNodeError
-from bao_backup.core.restore.health import HealthSample
+from bao_backup.core.restore.settling import HealthSample
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.writer import build_archive
 

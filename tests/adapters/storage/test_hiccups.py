@@ -15,6 +15,7 @@ import pytest
 from msgspec.structs import asdict, replace
 from tests.contracts.storage.operations import KEY, blocks, keys, read
 from tests.contracts.storage.stores import s3_credentials
+from tests.fakes.server import MemoryBao
 from tests.flows.restore.site import RestoreSite
 from tests.flows.runs import run_to
 from tests.flows.site import EARLIER, PREFIX, QUICK, plan_of
@@ -32,19 +33,18 @@ from tests.harness.storage.minio import Minio
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import ObjectExistsError, StorageUnavailableError
-from bao_backup.core.storage.options import LockMode
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.storage.providers import Provider
-from bao_backup.flows.backup.prune import carry_out
-from bao_backup.flows.backup.retention import store_clock_offset
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.flows.backup.run import BackupFlow
-from bao_backup.flows.catalog.copy import CopyFlow
-from bao_backup.flows.catalog.verify import VerifyVerdict
+from bao_backup.flows.retention.plan import store_clock_offset
+from bao_backup.flows.retention.prune import carry_out
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.server import MemoryBao
+from bao_backup.flows.targets.copy import CopyFlow
+from bao_backup.flows.verify.verify import VerifyVerdict
 
 pytestmark = pytest.mark.servers
 

@@ -13,8 +13,8 @@ from tests.harness.storage.gcs_identities import AccountKey
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
-from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers import Provider
+from bao_backup.core.storage.settings import LockMode
 
 TARGET = "spec.backup.target"
 CREDENTIALS = {

@@ -15,7 +15,7 @@ from botocore.utils import IMDSFetcher, resolve_imds_endpoint_mode
 from google.auth import environment_vars
 
 from bao_backup.adapters import storage
-from bao_backup.adapters.storage.s3.addresses import instance_service
+from bao_backup.adapters.storage.s3.endpoints import instance_service
 
 #: Why the source does not read a variable -> patterns of names.
 NOT_READ = {

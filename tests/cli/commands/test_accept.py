@@ -6,7 +6,7 @@ from tests.cli.commands.test_diff import archive
 from tests.cli.conftest import Command
 from tests.cli.world import DAY, FIRST, World
 
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import attestation_key
 
 

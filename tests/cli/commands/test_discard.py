@@ -11,22 +11,22 @@ from tests.cli.world import DAY, FIRST, both
 from tests.core.barrier.altered import altered, flipped, write_keys
 from tests.core.barrier.test_genuine import KEY, RECORDS
 from tests.core.snapshot.archives import GENUINE
+from tests.fakes.store import Fault, FaultyStore
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.catalog.attestation import AttestationKind, encode_attestation
-from bao_backup.core.catalog.evidence import DamagedBackup
+from bao_backup.core.attestations.predicates import DamagedBackup
+from bao_backup.core.attestations.statement import AttestationKind, encode_attestation
 from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key, short_name
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectLockedError, StorageFullError, StorageUnavailableError
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.executor.discard import discard_backup
-from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.testing.store import Fault, FaultyStore
 
 LATER = datetime(2999, 1, 1, tzinfo=UTC)
 POLICY = b"sys/policy/default"

@@ -8,24 +8,24 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import time_machine
 from tests.cli.commands.test_diff import archive
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 from tests.flows.backup.test_signatures import make_key
-from tests.flows.catalog.test_copy import backups_in, copy_missing
 from tests.flows.site import EARLIER, Site
+from tests.flows.targets.test_copy import backups_in, copy_missing
 
 from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.adapters.storage import open_store
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import FOREVER
-from bao_backup.core.catalog.holds import RELEASE_LASTS
 from bao_backup.core.catalog.names import short_name
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.storage import StorageDeniedError
-from bao_backup.flows.catalog.holds.pins import pin_backup
-from bao_backup.flows.catalog.holds.release import pass_on_releases, release
-from bao_backup.flows.catalog.inventory_watch import InventoryWatch
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
+from bao_backup.core.retention.holds import RELEASE_LASTS
+from bao_backup.flows.retention.continuity import InventoryWatch
+from bao_backup.flows.retention.pins import pin_backup
+from bao_backup.flows.retention.release import pass_on_releases, release
+from bao_backup.flows.storage.read import read_receipt
 
 
 @pytest.fixture

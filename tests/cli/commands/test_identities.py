@@ -15,7 +15,7 @@ from tests.harness.certificates import Authority
 
 from bao_backup import api
 from bao_backup.adapters.openbao.connection import tls_context
-from bao_backup.api.server import access_of
+from bao_backup.api.server_access import access_of
 from bao_backup.pipes import as_pipe, reading_once
 from bao_backup.user_input import read_bytes
 

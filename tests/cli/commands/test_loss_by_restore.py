@@ -6,8 +6,8 @@ import time
 import pytest
 
 from bao_backup import api
-from bao_backup.adapters.devserver.content import Secret
-from bao_backup.core.catalog.continuity import AFTER_RESTORE
+from bao_backup.adapters.devserver.records import Secret
+from bao_backup.core.retention.continuity import AFTER_RESTORE
 
 FORECAST = "expect the finding InventoryDropped"
 

@@ -25,7 +25,7 @@ from tests.flows.drill.backups import stored_backup
 
 from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.core.errors.storage import ReadingsDifferError
-from bao_backup.flows.barrier.damage import confirm_damage
+from bao_backup.flows.barrier.entries import confirm_damage
 
 POLICY, KEYRING, BLOB = b"sys/policy/default", b"core/keyring", b"core/hsm/barrier-unseal-keys"
 GONE = b"namespaces/0b5e7a52-1111-4222-8333-444455556666"

@@ -10,8 +10,8 @@ import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import FIRST, World
 
-from bao_backup.core.catalog.attestation import AttestationKind, encode_attestation
-from bao_backup.core.catalog.evidence import DrilledBackup
+from bao_backup.core.attestations.predicates import DrilledBackup
+from bao_backup.core.attestations.statement import AttestationKind, encode_attestation
 from bao_backup.core.catalog.names import attestation_key, receipt_key
 
 #: What somebody may write into a statement who may write to the bucket.

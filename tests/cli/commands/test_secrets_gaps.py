@@ -20,7 +20,7 @@ from tests.core.barrier.altered import (
 from tests.core.barrier.test_genuine import KEY, RECORDS, keyring
 from tests.core.snapshot.archives import GENUINE
 
-from bao_backup.core.barrier.kv import read_metadata, version_path
+from bao_backup.core.secrets.kv import read_metadata, version_path
 
 FOLDER = kv_folder()
 SALT = FOLDER + b"salt"

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.world import World
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.catalog.listing import catalogue
@@ -14,10 +15,9 @@ from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.executor.tasks.verdicts import collect_verdicts
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.verify import VerifyFlow
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.terminal.progress import LogReporter
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
 
 
 def flip(file: Path, place: int) -> None:

@@ -7,15 +7,15 @@ from pathlib import Path
 
 import pytest
 from tests.cli.world import World
+from tests.fakes.store.memory import MemoryStore
 
 from bao_backup import api
 from bao_backup.adapters.devserver import DevelopmentServer
 from bao_backup.core.catalog.names import short_name
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.storage.settings import CredentialFiles
-from bao_backup.executor.enclosing import find_enclosing, location_url
-from bao_backup.executor.selected import OpenTarget
-from bao_backup.testing.store.memory import MemoryStore
+from bao_backup.executor.targets.enclosing import find_enclosing, location_url
+from bao_backup.executor.targets.selected import OpenTarget
 
 NAME = "2026-11-22T02-00-00Z-5c7ad90e.snap"
 

@@ -11,7 +11,7 @@ from tests.cli.conftest import Command
 from tests.cli.world import World
 
 from bao_backup.adapters.devserver import DevelopmentServer
-from bao_backup.cli.selection.token_helper import find_token_helper
+from bao_backup.cli.selection.server_options import find_token_helper
 from bao_backup.core.errors.configuration import ConfigurationError
 
 Helper = Callable[[str], Path]

@@ -17,7 +17,7 @@ from tests.harness import forks
 from tests.harness.kubernetes.kubeconfig import write
 from tests.harness.kubernetes.pod_fates import SHA256, SIZE, Fails, Hangs, SaysNothing
 
-from bao_backup.adapters.kubernetes.api.names import KEY, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import KEY, TRIGGER
 
 pytestmark = pytest.mark.servers
 

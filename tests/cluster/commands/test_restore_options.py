@@ -14,8 +14,8 @@ from tests.harness.receivers import Hook
 
 from bao_backup.cli.commands.restore.command import restore_command
 from bao_backup.cli.commands.restore.kubernetes_options import REFUSED
-from bao_backup.core.restore.terms import FIELDS
-from bao_backup.flows.catalog.advice import DocumentAdvice
+from bao_backup.core.restore.rewording import FIELDS
+from bao_backup.flows.catalog.hints import DocumentAdvice
 
 pytestmark = pytest.mark.servers
 

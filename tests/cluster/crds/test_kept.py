@@ -16,7 +16,6 @@ from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.kubernetes.existing_documents import sample_documents
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.holdings import KnownHoldings
 from bao_backup.core.documents.status import (
     ActiveUpkeep,
     Attempt,
@@ -35,7 +34,8 @@ from bao_backup.core.documents.status import (
     UpkeepStatus,
     WaitingSlot,
 )
-from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.schedule.credential_expiry import Expiry
+from bao_backup.core.targets.emptied import KnownHoldings
 
 pytestmark = pytest.mark.servers
 

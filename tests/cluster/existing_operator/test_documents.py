@@ -26,7 +26,7 @@ from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.kubernetes.existing_documents import sample_clusters
 from tests.harness.kubernetes.stand_in_node import StandInNode
 
-from bao_backup.adapters.kubernetes.api.names import MEMORY, RECORDED, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import MEMORY, RECORDED, TRIGGER
 
 pytestmark = pytest.mark.servers
 

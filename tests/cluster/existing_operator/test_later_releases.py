@@ -13,7 +13,7 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes import existing_operator, pod_fates
 from tests.harness.kubernetes.later_operator import NEW_GROUP, REFUSAL, new_group, secret_policy
 
-from bao_backup.adapters.kubernetes.api.names import CLUSTER_UID, MEMORY, RECORDED, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER_UID, MEMORY, RECORDED, TRIGGER
 from bao_backup.core.errors.restore import RestoreError
 
 pytestmark = pytest.mark.servers

@@ -9,7 +9,7 @@ from typing import Any
 from tests.adapters.kubernetes.manifests.expected import drill_job, expected
 
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.memory import lease_of
+from bao_backup.adapters.kubernetes.cache.state_lease import lease_of
 
 Object = dict[str, Any]
 Change = Callable[[Object], object]

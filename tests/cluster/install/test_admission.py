@@ -18,7 +18,7 @@ from tests.harness.errors import HarnessError
 from tests.harness.kubernetes.control_plane import ControlPlane
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.api.names import RECORDED, RELEASED
+from bao_backup.adapters.kubernetes.api.objects import RECORDED, RELEASED
 
 pytestmark = pytest.mark.servers
 

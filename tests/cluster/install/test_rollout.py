@@ -11,7 +11,7 @@ from tests.deploy.rendering import CHART, call_helm
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 from tests.upgrades.releases import RELEASES
 
-from bao_backup.adapters.kubernetes.api.names import RECORDED
+from bao_backup.adapters.kubernetes.api.objects import RECORDED
 
 pytestmark = pytest.mark.servers
 

@@ -17,7 +17,7 @@ from tests.harness.kubernetes import account_logins, jobs
 from tests.harness.process import complete_lines
 from tests.servers.policies.site import paste
 
-from bao_backup.adapters.kubernetes.api.names import RESTORE_COMPONENT, service_account_name
+from bao_backup.adapters.kubernetes.api.objects import RESTORE_COMPONENT, service_account_name
 
 Json = dict[str, Any]
 

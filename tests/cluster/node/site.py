@@ -20,7 +20,7 @@ from tests.harness.storage.minio import Minio
 from tests.servers.program import FILLED, PART, Witness
 from tests.servers.program import Site as Program
 
-from bao_backup.adapters.kubernetes.api.names import BACKUP_COMPONENT, TRIGGER, service_account_name
+from bao_backup.adapters.kubernetes.api.objects import BACKUP_COMPONENT, TRIGGER, service_account_name
 
 Json = dict[str, Any]
 

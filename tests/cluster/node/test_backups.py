@@ -20,7 +20,7 @@ from tests.harness.kubernetes.fixtures import KEYS_POLICY
 from tests.harness.openbao.logins import create_token, enable_approle, enable_userpass
 from tests.harness.storage.minio import Minio
 
-from bao_backup.adapters.kubernetes.api.names import BACKUP_COMPONENT, service_account_name
+from bao_backup.adapters.kubernetes.api.objects import BACKUP_COMPONENT, service_account_name
 
 pytestmark = pytest.mark.servers
 

@@ -10,7 +10,7 @@ from tests.cluster.operator.site import Site
 from tests.harness.kubernetes.api_request import ApiRequest, Match
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 
-from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER
 
 #: In their order, but that the request may be forgotten after the run's end, too.
 WRITES = (

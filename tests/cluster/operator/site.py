@@ -20,7 +20,7 @@ from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
 from tests.harness.kubernetes.stand_in_node import StandInNode
 from tests.harness.process import wait_until
 
-from bao_backup.adapters.kubernetes.api.names import (
+from bao_backup.adapters.kubernetes.api.objects import (
     CLUSTER,
     CLUSTER_NAME,
     COMPONENT,

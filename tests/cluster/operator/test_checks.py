@@ -11,7 +11,7 @@ from tests.cluster.operator.site import Site
 from tests.harness.kubernetes.control_plane import PATIENCE
 from tests.harness.kubernetes.pod_fates import Fails, Hangs, SaysNothing, Succeeds
 
-from bao_backup.adapters.kubernetes.api.names import BACKUP_TYPE
+from bao_backup.adapters.kubernetes.api.objects import BACKUP_TYPE
 
 pytestmark = pytest.mark.servers
 

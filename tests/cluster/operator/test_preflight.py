@@ -12,7 +12,7 @@ from tests.cluster.operator.program import Operator
 from tests.cluster.operator.site import JOBS, RESTORES, Site
 from tests.harness.kubernetes import pod_fates
 
-from bao_backup.adapters.kubernetes.api.names import (
+from bao_backup.adapters.kubernetes.api.objects import (
     BACKUP_COMPONENT,
     COMPONENT,
     MANAGED_BY,

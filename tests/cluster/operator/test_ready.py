@@ -6,7 +6,7 @@ import pytest
 from tests.cluster.operator.site import SELDOM
 from tests.harness.kubernetes import existing_operator
 
-from bao_backup.adapters.kubernetes.api.names import MEMORY
+from bao_backup.adapters.kubernetes.api.objects import MEMORY
 
 pytestmark = pytest.mark.servers
 

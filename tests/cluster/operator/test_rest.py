@@ -15,7 +15,7 @@ from tests.harness import client
 from tests.harness.kubernetes.api_request import Match
 from tests.harness.kubernetes.pod_fates import Hangs, Succeeds
 
-from bao_backup.adapters.kubernetes.api.names import CLUSTER_UID
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER_UID
 
 pytestmark = pytest.mark.servers
 

@@ -8,7 +8,7 @@ from typing import Any, Protocol
 from tests.cluster.operator.site import JOBS, RESTORES, Site
 from tests.harness.kubernetes.control_plane import PATIENCE, ControlPlane
 
-from bao_backup.adapters.kubernetes.api.names import COMPONENT, MANAGED_BY, OURS, RESTORE_NAME
+from bao_backup.adapters.kubernetes.api.objects import COMPONENT, MANAGED_BY, OURS, RESTORE_NAME
 
 Json = dict[str, Any]
 KEY = "vault/prod/2026-11-22T02-00-00Z-1a2b3c4d.snap"

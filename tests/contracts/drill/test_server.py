@@ -18,8 +18,8 @@ from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.record_comparison import is_own_record
 from bao_backup.core.snapshot.records import read_records
-from bao_backup.flows.barrier.secrets import find_mount, read_mounts
-from bao_backup.flows.drill.copy import SnapshotCopy, prepare_copy
+from bao_backup.flows.drill.resealed_copy import SnapshotCopy, prepare_copy
+from bao_backup.flows.secrets.get import find_mount, read_mounts
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 from bao_backup.wiring import open_drill_server
 

@@ -9,6 +9,8 @@ from hashlib import sha256
 from pathlib import Path
 from random import Random
 
+from tests.fakes.server import BaoFault, MemoryBao, MemoryCluster, MemorySnapshot, NodeState
+from tests.fakes.server.cluster import FORCE_PATH, MARKER_PATH, RESTORE_PATH
 from tests.harness.certificates import Authority
 from tests.harness.client import request
 from tests.harness.errors import HarnessError
@@ -33,8 +35,6 @@ from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.ports import Bao, SnapshotStream
-from bao_backup.testing.server import BaoFault, MemoryBao, MemoryCluster, MemorySnapshot, NodeState
-from bao_backup.testing.server.cluster import FORCE_PATH, MARKER_PATH, RESTORE_PATH
 
 #: The methods whose credential is one file.
 FILES = {AuthMethod.TOKEN: "token", AuthMethod.JWT: "jwt", AuthMethod.KUBERNETES: "jwt"}

@@ -22,8 +22,7 @@ from bao_backup.core.errors.server import (
     SnapshotDeniedError,
     SnapshotStalledError,
 )
-from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.server.auth_methods import AuthMethod, LoginFacts
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.ports import Bao

@@ -19,7 +19,7 @@ from tests.harness.process import wait_until
 
 from bao_backup.adapters.kubernetes.api.client import KubernetesApi
 from bao_backup.adapters.kubernetes.api.connection import connect
-from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.adapters.system import SystemClock

@@ -12,13 +12,13 @@ from typing import Any, Protocol, TypeVar
 import pytest
 from tests.contracts.runtime.kubernetes_restores import on_api_in_memory, on_kubernetes
 from tests.core.documents.samples import document, restore_document
+from tests.fakes.runtime import MemoryRestores, MemoryRuntime
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.ports.runtime import RestoreRuntime, Runtime
-from bao_backup.testing.runtime import MemoryRestores, MemoryRuntime
 
 T = TypeVar("T")
 #: The document's name, its cluster's, and the run's.

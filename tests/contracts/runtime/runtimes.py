@@ -14,6 +14,7 @@ from typing import Any, Protocol, TypeVar
 import pytest
 from msgspec.structs import replace
 from tests.contracts.runtime.kubernetes_runtime import on_kubernetes
+from tests.fakes.runtime import MemoryRuntime
 from tests.harness.process import wait_until
 from tests.managers.site import UID, Site
 
@@ -26,10 +27,9 @@ from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.reconcile.backup.observed import Health, RecordEvent
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.environment import to_environment
 from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.run.settings import to_environment
 from bao_backup.ports.runtime import Runtime
-from bao_backup.testing.runtime import MemoryRuntime
 
 T = TypeVar("T")
 SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from tests.contracts.storage.gaps import CHECK_WITHOUT_LOCK, KEEP_LATE_PARTS, MINIO_GAPS, S3_GAPS
+from tests.fakes.store import FaultyStore, MemoryStore
 from tests.harness.storage.azurite import ACCOUNT, KEY, Azurite
 from tests.harness.storage.gcs import FakeGcs
 from tests.harness.storage.gcs_identities import AccountKey
@@ -22,7 +23,6 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.providers.facts import StoreTraits
 from bao_backup.ports import Store
-from bao_backup.testing.store import FaultyStore, MemoryStore
 
 
 @dataclass

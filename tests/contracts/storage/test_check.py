@@ -9,13 +9,13 @@ from tests.contracts.storage.operations import keys
 from tests.contracts.storage.stores import Place
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.check.report import LineState
-from bao_backup.core.check.storage import StoreExpectations
-from bao_backup.core.storage.probes import PROBE, probe_keys
+from bao_backup.core.check.storage_checks import StoreExpectations
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.storage.objects import PROBE, probe_keys
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.check.run import CheckFlow, CheckOrder
-from bao_backup.flows.check.storage import OF_PROBE
+from bao_backup.flows.check.storage_checks import OF_PROBE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
 

@@ -10,13 +10,13 @@ from hypothesis import strategies as st
 from tests.core.barrier.test_genuine import AES, KEY, RECORDS, keyring, sealed
 
 from bao_backup.adapters.keys.unseal_keys import read_shares
-from bao_backup.core.barrier.key_texts import read_static_key
+from bao_backup.core.barrier.key_encoding import read_static_key
 from bao_backup.core.barrier.keyring import KEYRING_PATH, open_keyring, read_root_key
-from bao_backup.core.barrier.kv import read_data, read_metadata, read_version
 from bao_backup.core.barrier.mounts import MountCollector
 from bao_backup.core.barrier.seal_key import LocalSealKey
-from bao_backup.core.barrier.shares import find_seal_key
+from bao_backup.core.barrier.shamir import find_seal_key
 from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.secrets.kv import read_data, read_metadata, read_version
 from bao_backup.core.snapshot.contents import Seal
 
 SEAL = Seal(type="shamir", shares=3, threshold=2)

@@ -8,8 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from bao_backup.core.barrier.shamir import split
-from bao_backup.core.barrier.shares import find_seal_key
+from bao_backup.core.barrier.shamir import find_seal_key, split
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.core.snapshot.contents import Seal
 

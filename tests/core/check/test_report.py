@@ -11,7 +11,6 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import backup_key_of_receipt, parse_key
-from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.check.report import (
     CheckLine,
     CheckReport,
@@ -26,14 +25,15 @@ from bao_backup.core.check.report import (
     result_of,
     skipped,
 )
-from bao_backup.core.check.storage import FACTS, StoreExpectations, judge_facts, kept_days
+from bao_backup.core.check.storage_checks import FACTS, StoreExpectations, judge_facts, kept_days
 from bao_backup.core.errors.server import LoginError
 from bao_backup.core.errors.storage import StorageDeniedError
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.run.result import LARGEST_RESULT, decode_result, encode_result
-from bao_backup.core.schedule.clocks import clock_offset
+from bao_backup.core.schedule.clock_skew import clock_offset
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
-from bao_backup.core.storage.probes import is_probe, probe_keys
+from bao_backup.core.storage.objects import is_probe, probe_keys
 from bao_backup.core.storage.settings import check_key
 
 NOW = datetime(2026, 11, 22, 2, tzinfo=UTC)

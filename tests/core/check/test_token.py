@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.check.server import judge_token
-from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.check.server_checks import judge_token
+from bao_backup.core.server.auth_methods import LoginFacts
 
 DAY = 24 * 3600
 

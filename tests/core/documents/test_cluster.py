@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from tests.core.documents.samples import DELETE, document, problems_of
 
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.status import OperationLock
 from bao_backup.core.errors.configuration import DocumentError
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.server.auth_methods import AuthMethod
 
 #: As users of the existing operator write it, with fields that only that operator reads.

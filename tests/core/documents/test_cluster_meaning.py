@@ -8,11 +8,11 @@ from typing import Any
 import pytest
 from tests.core.documents.samples import DELETE, document
 
-from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.base import InternalError
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.server.auth_methods import AuthMethod
 
 SECRET = SecretName(name="bao-token")

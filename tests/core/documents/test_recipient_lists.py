@@ -8,7 +8,7 @@ from tests.cli.world import World
 from tests.harness.age import person
 
 from bao_backup.core.documents.cluster import parse_cluster
-from bao_backup.core.documents.recipient_lists import read_recipients
+from bao_backup.core.documents.encryption import read_recipients
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
 
 

@@ -6,7 +6,7 @@ import hashlib
 
 import pytest
 
-from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.canary import parse_canary, secret_digest
 from bao_backup.core.errors.configuration import ConfigurationError
 

@@ -7,13 +7,13 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.backup.results import retention
-from tests.core.reconcile.backup.test_upkeep import end
+from tests.core.reconcile.backup.test_maintenance import end
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, MINUTE, SECOND, World, at
 
 from bao_backup.core.documents.status import FinishedUpkeep, TargetStatus, UpkeepStatus
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.reconcile.backup.observed import Health
-from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.schedule.credential_expiry import Expiry
 
 COPY = {"schedule": "@daily", "target": {"bucket": "second"}}
 

@@ -6,7 +6,7 @@ import pytest
 from tests.core.health.test_manager import lease, seen
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, SECOND, World
 
-from bao_backup.core.health.installation import Installation, SeenDeployment, judge_installation
+from bao_backup.core.health.manager import Installation, SeenDeployment, judge_installation
 
 READY = SeenDeployment(
     namespace="system",

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
-from tests.core.catalog.test_scrub import NOW, backup
 from tests.core.health.test_cluster import codes
 from tests.core.reconcile.backup.world import DAY, HOUR, MIDNIGHT, World
+from tests.core.verify.test_scrub import NOW, backup
 
-from bao_backup.core.catalog.scrub import NOTHING_READ, ReadingGoal, ScrubPolicy, plan_scrub
 from bao_backup.core.documents.status import UpkeepStatus
 from bao_backup.core.reconcile.backup.observed import Run, RunState
 from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.core.verify.scrub import NOTHING_READ, ReadingGoal, ScrubPolicy, plan_scrub
 
 OBJECTIVES = {"maxAge": "900d", "maxVerifyAge": "8d"}
 

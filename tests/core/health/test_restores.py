@@ -6,7 +6,7 @@ from tests.core.reconcile.restore.test_initialize import completed
 from tests.core.reconcile.restore.test_warnings import ended
 
 from bao_backup.core.health.finding import TOLD_ONCE
-from bao_backup.core.health.restores import SIGNS, findings_of_restore
+from bao_backup.core.health.run_warnings import SIGNS, findings_of_restore
 
 
 def finding_of(world):

@@ -16,8 +16,7 @@ from markdown_it import MarkdownIt
 from bao_backup.core.health.finding import Code, failure, found
 from bao_backup.core.health.remedies import remedy_of
 from bao_backup.core.notify.ledger import notice_of
-from bao_backup.core.notify.markup import as_markdown, as_text
-from bao_backup.core.notify.message import Kind, Message
+from bao_backup.core.notify.message import Kind, Message, as_markdown, as_text
 
 NOW = datetime(2026, 11, 22, tzinfo=UTC)
 NAME = "2026-11-21T02-00-00Z-5c7ad90e.snap"

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from msgspec.structs import replace
 
-from bao_backup.core.health.warnings import run_warning
+from bao_backup.core.health.run_warnings import run_warning
 from bao_backup.core.notify.ledger import (
     Key,
     Notes,

@@ -27,7 +27,7 @@ from tests.core.policies.cases import (
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError
-from bao_backup.core.policies import gcs, lifecycle, s3, s3_lifecycle, s3_policy, server
+from bao_backup.core.policies import gcs, lifecycle, openbao, s3, s3_policy
 from bao_backup.core.policies.azure import azure_bundle, role, written_condition
 from bao_backup.core.policies.bundle import BLANKS, command, to_script, to_value
 from bao_backup.core.policies.from_document import request_of_document
@@ -81,7 +81,7 @@ def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
     """Whichever login the backups use."""
     document = cluster(MINIO | KEYS, **login)
     document["spec"]["restore"] = {"jwtAuthRole": "restores"}
-    printed = to_script([server.server_bundle(asked(document, Purpose.RESTORE))])
+    printed = to_script([openbao.server_bundle(asked(document, Purpose.RESTORE))])
     assert "bao write auth/jwt-operator/role/restores role_type=jwt" in printed
     assert "bound_subject=system:serviceaccount:openbao:prod-restore-serviceaccount" in printed
     assert "Secret" not in printed
@@ -90,7 +90,7 @@ def test_the_role_for_restores_is_the_one_that_their_jobs_use(login) -> None:
 @pytest.mark.parametrize("login", LOGINS[:5])
 def test_the_credentials_of_a_restore_stay_out_of_the_secret_of_backups(login) -> None:
     """They can overwrite the cluster."""
-    bundle = server.server_bundle(asked(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
+    bundle = openbao.server_bundle(asked(cluster(MINIO | KEYS, **login), Purpose.RESTORE))
     advice = bundle.steps[-1].why
     assert re.search("a separate Secret", advice)
     assert "the run's Secret" not in advice
@@ -155,7 +155,7 @@ def test_who_prunes_writes_no_backup() -> None:
         "arn:aws:s3:::backups/openbao/prod/.bao-backup-check-*",
     ]
     assert request.keys
-    assert "No policy is needed" in server.server_bundle(request).notes[0]
+    assert "No policy is needed" in openbao.server_bundle(request).notes[0]
 
 
 @pytest.mark.parametrize("purpose", Purpose)
@@ -400,12 +400,12 @@ def test_what_the_server_has_to_allow(
 ) -> None:
     """A backup reads, and only a restore updates; a configured token is not revoked."""
     found = asked(cluster({"bucket": "b"}, **backup), purpose, force=force)
-    assert server.rules(found) == expected
+    assert openbao.rules(found) == expected
 
 
 def test_who_reads_needs_nothing_of_the_server() -> None:
     """The output says so."""
-    sheet = server.server_bundle(asked(AWS, Purpose.VERIFY))
+    sheet = openbao.server_bundle(asked(AWS, Purpose.VERIFY))
     assert (sheet.steps, len(sheet.notes)) == ((), 1)
 
 
@@ -449,7 +449,7 @@ def test_a_rule_comes_with_a_warning(name: str) -> None:
 @pytest.mark.parametrize(("seconds", "days"), [(60, 1), (86_400, 1), (86_401, 2), (10**6, 7)])
 def test_an_upload_is_abandoned_when_no_run_can_be_at_it(seconds: float, days: int) -> None:
     """After one to seven days, depending on how long a run may take."""
-    assert s3_lifecycle.abandoned_after(replace(CASES["aws-role"], seconds=seconds)) == days
+    assert s3.abandoned_after(replace(CASES["aws-role"], seconds=seconds)) == days
 
 
 def test_a_document_without_backups_is_told() -> None:
@@ -561,4 +561,4 @@ def test_every_blank_is_explained() -> None:
 def test_the_parts_of_a_cluster_are_asked_for() -> None:
     """A cluster without a role, keys or a login still gets an answer."""
     bare: PolicyRequest = replace(CASES["aws-pod-identity"], auth=None)
-    assert "no role is printed" in to_script((server.server_bundle(bare),))
+    assert "no role is printed" in to_script((openbao.server_bundle(bare),))

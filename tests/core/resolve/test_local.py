@@ -9,15 +9,14 @@ import pytest
 from tests.core.documents.samples import document
 
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.provider_options import Encryption, S3Options
 from bao_backup.core.documents.target import SecretName, Target
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.environment import from_environment, to_environment
-from bao_backup.core.run.settings import DEFAULT_JWT_FILE, RunSettings
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.settings import DEFAULT_JWT_FILE, RunSettings, from_environment, to_environment
 from bao_backup.core.server.auth_methods import AuthMethod
 
 RUNNABLE = {

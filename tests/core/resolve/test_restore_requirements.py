@@ -10,8 +10,11 @@ from tests.core.documents.samples import document, restore_document
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import OpenBaoRestore, parse_restore
 from bao_backup.core.errors.configuration import DocumentError
-from bao_backup.core.resolve.restore_job import restore_settings_from_documents
-from bao_backup.core.resolve.restore_requirements import needs_backup_settings, read_for_restore
+from bao_backup.core.resolve.restore_job import (
+    needs_backup_settings,
+    read_for_restore,
+    restore_settings_from_documents,
+)
 
 Json = dict[str, Any]
 ELSEWHERE = {"target": {"provider": "s3", "bucket": "elsewhere"}, "latest": True}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from bao_backup.core.restore.health import HealthSample, Submitted
+from bao_backup.core.restore.settling import HealthSample, Submitted
 from bao_backup.core.server.nodes import Leader, Node, NodeState
 
 A, B, C, D = "https://a:8200", "https://b:8200", "https://c:8200", "https://d:8200"

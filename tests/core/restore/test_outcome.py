@@ -7,8 +7,13 @@ from msgspec.structs import replace
 from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, WELL, A, B, C, sample
 
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
-from bao_backup.core.restore.evidence import Basis, Evidence, combine, evidence_of_marker, evidence_of_records
-from bao_backup.core.restore.health import Stability, Submitted, assess
+from bao_backup.core.restore.data_origin import (
+    Basis,
+    Evidence,
+    combine,
+    evidence_of_marker,
+    evidence_of_records,
+)
 from bao_backup.core.restore.outcome import (
     doubts,
     foreseen_doubts,
@@ -17,6 +22,7 @@ from bao_backup.core.restore.outcome import (
     sealed_error,
     unknown_error,
 )
+from bao_backup.core.restore.settling import Stability, Submitted, assess
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.core.restore.receiver import reaches_leader
+from bao_backup.core.restore.preconditions import reaches_leader
 from bao_backup.core.server.nodes import Node, NodeState
 from bao_backup.core.server.routes import Balancing, Route
 

@@ -11,18 +11,16 @@ from hypothesis import strategies as st
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import backup_key, cluster_prefix
-from bao_backup.core.catalog.retention_policy import ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.provider_options import Encryption, S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.run.environment import from_environment, to_environment
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.run.settings import RunSettings, from_environment, to_environment
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers import Provider
-from bao_backup.core.storage.settings import MIB, CredentialFiles
+from bao_backup.core.storage.settings import MIB, CredentialFiles, LockMode
 
 SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
+from bao_backup.core.server.connection import LONGEST_WAIT, pause_after_refusal
 from bao_backup.core.server.freshness import LeaderPosition, why_not_leaders
-from bao_backup.core.server.throttling import LONGEST_WAIT, pause_after_refusal
 
 BEFORE, AFTER = LeaderPosition(applied=100, last=102), LeaderPosition(applied=108, last=110)
 

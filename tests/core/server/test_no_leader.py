@@ -2,18 +2,18 @@
 
 import pytest
 
-from bao_backup.core.server.no_leader import (
+from bao_backup.core.server.nodes import (
     CANNOT_START,
     INITIALIZE,
     LOST_QUORUM,
     UNDECIDED,
     UNSEAL,
     UNSEAL_NODES,
+    NodeState,
     decide_cause,
     required_action,
     suggest_cause,
 )
-from bao_backup.core.server.nodes import NodeState
 
 DEAD = "https://a:8200"
 

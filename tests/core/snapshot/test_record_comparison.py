@@ -9,8 +9,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from bao_backup.core.errors.verification import ArchiveError
-from bao_backup.core.snapshot.own_records import OWN_RECORDS, is_own_record
-from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison, compare_records
+from bao_backup.core.snapshot.record_comparison import (
+    OWN_RECORDS,
+    DataOrigin,
+    RecordComparison,
+    compare_records,
+    is_own_record,
+)
 from bao_backup.core.snapshot.records import Record
 
 #: Key -> the number of the write that it is of; a negative one is a plain value, which no barrier encrypted.

@@ -6,7 +6,7 @@ import pytest
 from tests.flows.site import EARLIER, KEY, PREFIX, Site
 
 from bao_backup.core.check.report import LineState
-from bao_backup.core.check.storage import StoreExpectations
+from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.errors.storage import BackupsMissingError
 from bao_backup.flows.check.run import CheckFlow, CheckOrder
 

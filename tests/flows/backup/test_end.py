@@ -7,6 +7,8 @@ import time
 from collections.abc import Iterator
 
 import pytest
+from tests.fakes.server import BaoFault, MemoryBao, NodeState
+from tests.fakes.store import FaultyStore
 from tests.flows.site import EARLIER, KEY, NODES, Site, snapshot
 
 from bao_backup.core.catalog.backups import VerifyLevel
@@ -16,8 +18,6 @@ from bao_backup.core.server.nodes import Leader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.testing.server import BaoFault, MemoryBao, NodeState
-from bao_backup.testing.store import FaultyStore
 
 SIZE = len(snapshot(2))
 STEPS_DOWN = BaoFault(method="snapshot", after=9, elects=NODES[1])

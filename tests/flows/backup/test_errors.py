@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import pytest
 from msgspec.structs import replace
+from tests.fakes.server import BaoFault, MemoryBao, MemorySnapshot
+from tests.fakes.store import Fault, FaultyStore
 from tests.flows.runs import run_to
 from tests.flows.site import EARLIER, KEY, QUICK, Site, plan_of
 
 from bao_backup.core.catalog.names import receipt_key
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
 from bao_backup.core.errors.server import (
     LeaderError,
@@ -27,14 +28,13 @@ from bao_backup.core.errors.storage import (
     StorageUnavailableError,
 )
 from bao_backup.core.errors.verification import ArchiveTruncatedError
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.storage.settings import DEAD_AFTER
-from bao_backup.flows.backup.prune import carry_out
 from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.testing.server import BaoFault, MemoryBao, MemorySnapshot
-from bao_backup.testing.store import Fault, FaultyStore
+from bao_backup.flows.retention.prune import carry_out
 
 
 class Waits(Cancellation):

@@ -5,6 +5,10 @@ from __future__ import annotations
 from typing import NamedTuple, cast
 
 import pytest
+from tests.fakes.server import BaoFault, MemoryBao
+from tests.fakes.server import Method as BaoMethod
+from tests.fakes.store import Fault
+from tests.fakes.store import Method as StoreMethod
 from tests.flows.site import EARLIER, KEY, Site
 
 from bao_backup.core.catalog.backups import VerifyLevel
@@ -23,10 +27,6 @@ from bao_backup.core.errors.storage import (
     StorageFullError,
     StorageUnavailableError,
 )
-from bao_backup.testing.server import BaoFault, MemoryBao
-from bao_backup.testing.server import Method as BaoMethod
-from bao_backup.testing.store import Fault
-from bao_backup.testing.store import Method as StoreMethod
 
 
 class Call(NamedTuple):

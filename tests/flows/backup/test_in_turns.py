@@ -15,15 +15,15 @@ from tests.flows.turns import StoreInTurns, Turns
 
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.catalog.names import pin_key, receipt_key
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import ObjectChangedError, ObjectExistsError, ObjectNotFoundError
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.backup.prune import carry_out
 from bao_backup.flows.backup.run import CompletedBackup
-from bao_backup.flows.catalog.holds.pins import pin_backup
-from bao_backup.flows.catalog.verify import VerifyFlow
+from bao_backup.flows.retention.pins import pin_backup
+from bao_backup.flows.retention.prune import carry_out
+from bao_backup.flows.verify.verify import VerifyFlow
 from bao_backup.ports import Store
 
 #: What each program ended with: its answer, or its error.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from tests.fakes.store import FaultyStore, MemoryStore
 from tests.flows.limited_stores import (
     OverwritingStore,
     ReceiptlessStore,
@@ -15,7 +16,6 @@ from tests.flows.site import KEY, PREFIX, Site
 
 from bao_backup.core.errors.storage import ObjectChangedError, StorageDeniedError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.testing.store import FaultyStore, MemoryStore
 
 
 def bodies(store: MemoryStore) -> list[str]:

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
+from tests.fakes.store import FaultyStore
 from tests.flows.site import KEY, Site
 
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.testing.store import FaultyStore
 
 
 class LateStore(FaultyStore):

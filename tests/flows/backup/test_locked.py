@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from datetime import timedelta
 
+from tests.fakes.store import MemoryStore
 from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
 
 from bao_backup.core.catalog.names import parse_attestation_key
 from bao_backup.core.catalog.receipt import decode_receipt
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.flows.backup import prune
-from bao_backup.flows.catalog.verify import VerifyFlow
-from bao_backup.testing.store import MemoryStore
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.flows.retention import prune
+from bao_backup.flows.verify.verify import VerifyFlow
 
 LOCKED_FOR = timedelta(days=3)
 LATER = f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap"

@@ -8,6 +8,8 @@ from collections.abc import Iterator
 
 import pytest
 from msgspec.structs import replace
+from tests.fakes.server import BaoFault
+from tests.fakes.store import Fault, MemoryStore
 from tests.flows.site import EARLIER, KEY, QUICK, Site, snapshot
 
 from bao_backup.core.catalog.names import receipt_key
@@ -16,9 +18,7 @@ from bao_backup.core.errors.server import LeaderLostError, LoginError, SnapshotD
 from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
 from bao_backup.core.errors.verification import ReceiptVersionError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.catalog.verify import VerifyFlow
-from bao_backup.testing.server import BaoFault
-from bao_backup.testing.store import Fault, MemoryStore
+from bao_backup.flows.verify.verify import VerifyFlow
 
 
 class Overtaken(MemoryStore):

@@ -12,18 +12,18 @@ from pathlib import Path
 
 import pytest
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
-from tests.flows.backup.test_retention import rewrite
+from tests.flows.retention.test_plan import rewrite
 from tests.flows.site import EARLIER, KEY, PREFIX, SLOT, Site
 
 from bao_backup.adapters.keys.ed25519 import generate_key, read_public_key, read_signing_key
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.names import backup_key, receipt_key
 from bao_backup.core.catalog.receipt import Receipt, decode_receipt
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.errors.verification import UntrustedBackupError
-from bao_backup.flows.backup import prune
-from bao_backup.flows.backup.retention import justified_plan
-from bao_backup.flows.catalog.signatures import describe_previous, signer_of
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.flows.attestations.signatures import describe_previous, signer_of
+from bao_backup.flows.retention import prune
+from bao_backup.flows.retention.plan import justified_plan
 
 LATER = f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap"
 ONE = RetentionPolicy(max_count=1)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from msgspec.structs import replace
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 from tests.flows.site import EARLIER, KEY, Site
 
 from bao_backup.core.catalog.backups import VerifyLevel
@@ -14,7 +15,6 @@ from bao_backup.core.errors.storage import ObjectChangedError, StorageDeniedErro
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.ports import Store
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
 
 Change = Callable[[bytes], bytes]
 

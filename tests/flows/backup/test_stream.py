@@ -6,6 +6,8 @@ from datetime import timedelta
 
 import pytest
 from tests.core.snapshot.archives import prove
+from tests.fakes.server import BaoFault, MemoryBao, NodeState
+from tests.fakes.server.snapshot import MemorySnapshot
 from tests.flows.site import EARLIER, KEY, NODES, PIECE, QUICK, Site, snapshot
 
 from bao_backup.core.catalog.backups import VerifyLevel
@@ -18,8 +20,6 @@ from bao_backup.core.errors.server import (
 )
 from bao_backup.core.errors.verification import ArchiveError, ArchiveTruncatedError
 from bao_backup.core.server.nodes import Leader
-from bao_backup.testing.server import BaoFault, MemoryBao, NodeState
-from bao_backup.testing.server.snapshot import MemorySnapshot
 
 SIZE = len(snapshot(2))
 #: Around the first and the last byte, at the borders of chunks, and in between.

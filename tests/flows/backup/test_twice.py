@@ -8,6 +8,8 @@ from hashlib import sha256
 
 import pyrage
 import pytest
+from tests.fakes.server import MemoryBao
+from tests.fakes.store import Fault, FaultyStore
 from tests.flows.site import EARLIER, KEY, Site, snapshot
 
 from bao_backup.core.catalog.backups import VerifyLevel
@@ -19,9 +21,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.backup.run import CompletedBackup
 from bao_backup.flows.backup.stored_backup import RECEIPT_ATTEMPTS
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.testing.server import MemoryBao
-from bao_backup.testing.store import Fault, FaultyStore
+from bao_backup.flows.storage.read import read_receipt
 
 
 class Gated(FaultyStore):

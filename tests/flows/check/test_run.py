@@ -6,17 +6,18 @@ from collections.abc import Iterable
 from datetime import timedelta
 
 import pytest
-from tests.flows.backup.test_retention import rewrite
+from tests.fakes.server import BaoFault, MemoryBao
+from tests.fakes.store import Fault, FaultyStore, MemoryStore, Method
 from tests.flows.limited_stores import OverwritingStore, RenamingStore, UnconditionalStore
+from tests.flows.retention.test_plan import rewrite
 from tests.flows.site import EARLIER, PREFIX, Site
 from tests.flows.site import KEY as BACKUP
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import receipt_key
 from bao_backup.core.catalog.receipt import ClusterIdentity
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.check.report import CheckReport, LineState
-from bao_backup.core.check.storage import FACTS, StoreExpectations
+from bao_backup.core.check.storage_checks import FACTS, StoreExpectations
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError, ServerUntrustedError, UnknownTokenError
@@ -30,19 +31,17 @@ from bao_backup.core.errors.storage import (
     StorageLoginError,
     StorageUnreachableError,
 )
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.probes import PROBE, probe_keys
+from bao_backup.core.storage.objects import PROBE, Stored, probe_keys
 from bao_backup.flows.check.run import CheckFlow, CheckOrder
-from bao_backup.flows.check.server import NAMES as OF_SERVER
-from bao_backup.flows.check.storage import NAMES as OF_STORE
-from bao_backup.flows.check.storage import OF_PROBE
+from bao_backup.flows.check.server_checks import NAMES as OF_SERVER
+from bao_backup.flows.check.storage_checks import NAMES as OF_STORE
+from bao_backup.flows.check.storage_checks import OF_PROBE
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Store
-from bao_backup.testing.server import BaoFault, MemoryBao
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore, Method
 
 NUMBER = 7
 KEY, STREAM = probe_keys(PREFIX, NUMBER)

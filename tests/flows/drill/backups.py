@@ -6,6 +6,7 @@ import json
 from base64 import b64decode
 
 from tests.core.snapshot.archives import GENUINE
+from tests.fakes.store import MemoryStore
 from tests.flows.site import Listener, Time
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
@@ -13,10 +14,9 @@ from bao_backup.core.barrier.seal_key import LocalSealKey
 from bao_backup.executor.tasks.drill import new_seal
 from bao_backup.flows.barrier.unseal import unseal
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.drill.copy import DrillKeys
+from bao_backup.flows.drill.resealed_copy import DrillKeys
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.store import MemoryStore
+from bao_backup.flows.verify.source import SnapshotSource
 
 KEY = "default/prod/2026-11-22T02-00-00Z-00000002.snap"
 FACTS = json.loads(GENUINE.with_name("snapshot.json").read_text())

@@ -7,6 +7,7 @@ from collections.abc import Callable, Collection, Generator, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any
 
+from tests.fakes.store import MemoryStore
 from tests.flows.drill.backups import drill_keys, stored_backup
 from tests.flows.site import Listener, Time
 
@@ -21,13 +22,12 @@ from bao_backup.core.server.nodes import NodeState
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.barrier.entries import read_until
 from bao_backup.flows.barrier.reseal import reseal
-from bao_backup.flows.barrier.secrets import read_mounts, read_secret
 from bao_backup.flows.barrier.unseal import Unsealed, unseal
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.secrets.get import read_mounts, read_secret
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.drill import ServerTrouble
-from bao_backup.testing.store import MemoryStore
 
 DATA = "data"
 #: The release that made the backup of these tests, as OpenBao 2.4.4 wrote it into its data.

@@ -8,9 +8,8 @@ from tests.flows.drill.memory_server import MemoryDrillServer
 
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
-from bao_backup.flows.drill.browse import load_for_browsing
-from bao_backup.flows.drill.copy import prepare_copy
-from bao_backup.flows.drill.server import RestoredServer
+from bao_backup.flows.drill.resealed_copy import prepare_copy
+from bao_backup.flows.drill.scratch_server import RestoredServer, load_for_browsing
 
 STEPS = ["start", "initialise", "load", "start again", "unseal", "log_in"]
 

@@ -14,7 +14,7 @@ from tests.flows.drill.backups import CANARY, KEY, drill_keys, stored_backup
 from tests.flows.drill.memory_server import PEER, MemoryDrillServer
 
 from bao_backup.core.catalog.receipt import decode_receipt
-from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.canary import secret_digest
 from bao_backup.core.drill.result import DrillLevel, DrillResult
 from bao_backup.core.drill.server_choice import Release
@@ -32,9 +32,9 @@ from bao_backup.core.health.finding import Code, failure
 from bao_backup.executor.tasks.drill import new_seal
 from bao_backup.flows.barrier.entries import read_until
 from bao_backup.flows.barrier.reseal import reseal
-from bao_backup.flows.catalog.damage import record_damage, recorded_damage
-from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.drill.run import Drill
+from bao_backup.flows.verify.damage import record_damage, recorded_damage
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.drill import ServerTrouble
 
 GOOD = Canary(path=CANARY, sha256=secret_digest({"value": "fixture-7"}))

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
+from tests.fakes.runtime import MemoryRuntime
 from tests.harness.process import SLOWER
 from tests.managers.site import SELDOM, Site
 
@@ -19,7 +20,6 @@ from bao_backup.core.errors.kubernetes import KubernetesDeniedError
 from bao_backup.core.reconcile.backup.observed import ClearTrigger, Health, Observed
 from bao_backup.flows.manager.loop import Manager
 from bao_backup.flows.manager.reconcile import reconcile
-from bao_backup.testing.runtime import MemoryRuntime
 
 START = datetime(2026, 11, 22, 2, 0, 0, tzinfo=UTC)
 

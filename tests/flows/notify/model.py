@@ -8,14 +8,14 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from datetime import timedelta
 
-from tests.core.reconcile.backup.test_upkeep import end
+from tests.core.reconcile.backup.test_maintenance import end
 from tests.core.reconcile.backup.world import MIDNIGHT, MINUTE, READY, SECOND, World
 
-from bao_backup.core.catalog.holdings import Holdings
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
-from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
+from bao_backup.core.notify.ledger import UNDELIVERABLE_AFTER
 from bao_backup.core.notify.receivers import Role
 from bao_backup.core.reconcile.backup.observed import Health, RunState
+from bao_backup.core.targets.emptied import Holdings
 from bao_backup.flows.notify.dispatcher import Dispatcher
 from bao_backup.flows.notify.saved_ledger import MemoryStore
 from bao_backup.managers.health import HealthBoard, KnownCluster

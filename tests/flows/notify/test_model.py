@@ -9,8 +9,8 @@ import pytest
 from tests.core.reconcile.backup.world import MINUTE, SECOND
 from tests.flows.notify.model import COPY_FAILED, FAULTS, WITHIN, Scene
 
-from bao_backup.core.catalog.continuity import AFTER_RESTORE
-from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER
+from bao_backup.core.notify.ledger import UNDELIVERABLE_AFTER
+from bao_backup.core.retention.continuity import AFTER_RESTORE
 
 #: Set MODEL_SEEDS to search further.
 SEEDS = range(int(os.environ.get("MODEL_SEEDS", "8")))

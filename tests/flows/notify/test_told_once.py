@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from tests.core.reconcile.backup.test_upkeep import end
+from tests.core.reconcile.backup.test_maintenance import end
 from tests.core.reconcile.backup.world import World
 from tests.flows.notify.test_dispatcher import BACKED_UP, DOCUMENT, START, Scene
 

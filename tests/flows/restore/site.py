@@ -11,10 +11,12 @@ from functools import cache
 from typing import Any, cast
 
 from msgspec.structs import replace
+from tests.fakes.server import BaoFault, MemoryBao, MemoryCluster
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 from tests.flows.runs import run_to
 from tests.flows.site import EARLIER, NODES, PIECE, PREFIX, Listener, Time
 
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, receipt_key
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -26,13 +28,11 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.backup.run import BackupFlow
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.read import Readable, read_receipt
 from bao_backup.flows.restore.run import RestoreFlow
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable, read_receipt
 from bao_backup.ports import Store
-from bao_backup.testing.server import BaoFault, MemoryBao, MemoryCluster
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
 
 FOREIGN = "other/team/2026-11-20T01-00-00Z-00000007.snap"
 QUICK = RestoreRetryPolicy(attempts=3, pause=0.001, leader_wait=5, settle_wait=60)

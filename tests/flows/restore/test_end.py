@@ -7,6 +7,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 from msgspec.structs import replace
+from tests.fakes.server import BaoFault, MemoryBao, NodeState
+from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import RestoreSite, SmallChunks, hours
 from tests.flows.site import EARLIER, NODES, PREFIX
 
@@ -19,9 +21,7 @@ from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.restore.server import GIB
-from bao_backup.testing.server import BaoFault, MemoryBao, NodeState
-from bao_backup.testing.server.cluster import MARKER_PATH
+from bao_backup.flows.restore.session import GIB
 
 TOKEN = ServerAccess(
     connection=ConnectionSpec(addresses=NODES), auth=Auth(method=AuthMethod.TOKEN, file="/token")

@@ -11,6 +11,10 @@ from contextlib import nullcontext
 from typing import Any, NamedTuple, cast
 
 import pytest
+from tests.fakes.server import BaoFault, MemoryBao
+from tests.fakes.server import Method as BaoMethod
+from tests.fakes.store import Fault, FaultyStore
+from tests.fakes.store import Method as StoreMethod
 from tests.flows.restore.site import RestoreSite, snapshot
 from tests.flows.site import EARLIER, NODES, PIECE
 
@@ -35,14 +39,10 @@ from bao_backup.core.errors.server import (
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.server.nodes import Leader
-from bao_backup.flows.catalog.damage import record_damage
-from bao_backup.flows.catalog.source import open_source
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.server import BaoFault, MemoryBao
-from bao_backup.testing.server import Method as BaoMethod
-from bao_backup.testing.store import Fault, FaultyStore
-from bao_backup.testing.store import Method as StoreMethod
+from bao_backup.flows.verify.damage import record_damage
+from bao_backup.flows.verify.source import open_source
 
 #: Why each call of the source is made.
 SOURCE = [

@@ -4,6 +4,8 @@ from datetime import timedelta
 
 import pytest
 from tests.core.snapshot.archives import records_of
+from tests.fakes.server import MemoryBao
+from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import RestoreSite, pieces, snapshot
 from tests.flows.site import PREFIX, Listener
 
@@ -12,8 +14,6 @@ from bao_backup.core.restore.settings import BackupChoice
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.flows.restore.find_out import find_out
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.server import MemoryBao
-from bao_backup.testing.server.cluster import MARKER_PATH
 
 #: What happens before each backup: keys are written, or deleted (-).
 HISTORY = ["a b c d", "e", "-a", "b", "f -c", "-e -f", "d"]

@@ -6,11 +6,13 @@ from pathlib import Path
 
 import pytest
 from tests.cli.commands.test_diff import archive
+from tests.fakes.server import MemoryBao, NodeState
+from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import FOREIGN, RestoreSite, hours, pieces, snapshot
 from tests.flows.site import EARLIER, NODES, PREFIX
 
 from bao_backup.adapters.snapshot_file import SnapshotFile
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import attestation_key, receipt_key
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -36,12 +38,10 @@ from bao_backup.core.run.result import restored
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Node
 from bao_backup.core.snapshot.contents import Seal
-from bao_backup.flows.catalog.read import read_receipt
 from bao_backup.flows.restore.run import RestoreFlow
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.server import MemoryBao, NodeState
-from bao_backup.testing.server.cluster import MARKER_PATH
+from bao_backup.flows.storage.read import read_receipt
 
 #: What a proposal says last of the old data.
 REST = "Raft index 1, version 2.4.4, verified"

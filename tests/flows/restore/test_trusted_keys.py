@@ -11,13 +11,13 @@ from tests.flows.site import EARLIER, PREFIX
 
 from bao_backup.adapters.keys.ed25519 import read_public_key
 from bao_backup.adapters.snapshot_file import SnapshotFile
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import attestation_key, receipt_key
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.errors.verification import StoredDiffersError, UntrustedBackupError
 from bao_backup.core.restore.settings import BackupChoice
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.flows.catalog.signatures import signer_of
+from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.storage.read import read_receipt
 
 LATER = f"{PREFIX}/2026-11-22T01-30-00Z-badbad01.snap"
 LATEST = BackupChoice(latest=True)

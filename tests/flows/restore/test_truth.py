@@ -13,6 +13,8 @@ from typing import Any, NamedTuple
 
 import pytest
 from tests.core.snapshot.archives import records_of
+from tests.fakes.server import BaoFault, MemoryBao, NodeState
+from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import RestoreSite, pieces, snapshot
 from tests.flows.site import EARLIER, NODES
 
@@ -22,9 +24,7 @@ from bao_backup.core.errors.restore import RestoreNotAppliedError, RestoreSealed
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.server.nodes import Leader, Node
 from bao_backup.core.snapshot.writer import build_archive
-from bao_backup.flows.restore.server import RestoreRetryPolicy
-from bao_backup.testing.server import BaoFault, MemoryBao, NodeState
-from bao_backup.testing.server.cluster import MARKER_PATH
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 A, B, C = NODES
 TOKEN = ServerAccess(

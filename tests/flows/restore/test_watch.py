@@ -5,6 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from tests.fakes.server import MemoryBao
+from tests.fakes.server.cluster import MARKER_PATH
 from tests.flows.restore.site import RestoreSite
 from tests.flows.site import NODES
 
@@ -12,10 +14,8 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.errors.server import ServerUntrustedError
-from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.server.auth_methods import LoginFacts
 from bao_backup.core.server.nodes import Leader
-from bao_backup.testing.server import MemoryBao
-from bao_backup.testing.server.cluster import MARKER_PATH
 
 FAILURES: dict[str, BaoBackupError] = {
     "a CA file that is being replaced": ConfigurationError("read the CA file ca.crt", "no such file"),

@@ -9,8 +9,7 @@ from contextlib import closing
 import pytest
 
 from bao_backup.core.errors.base import InternalError
-from bao_backup.flows.transfer.digest import BackgroundDigest
-from bao_backup.flows.transfer.handover import MOST_WAITING
+from bao_backup.flows.transfer.handoff import MOST_WAITING, BackgroundDigest
 
 CHUNKS = [bytes([number]) * 5000 for number in range(50)]
 

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from datetime import UTC, datetime, timedelta
 
 import pytest
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
 
 from bao_backup.adapters.system import SystemClock
 from bao_backup.core.errors.base import InternalError, InterruptedRunError
@@ -16,9 +17,8 @@ from bao_backup.core.snapshot.contents import Contents, Inventory, SnapshotMeta
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import MIB
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.transfer.handover import MOST_WAITING
+from bao_backup.flows.transfer.handoff import MOST_WAITING
 from bao_backup.flows.transfer.pipeline import Proven, limited, transfer
-from bao_backup.testing.store import Fault, FaultyStore, MemoryStore
 
 KEY = "folder/a.snap"
 CHUNKS = [bytes([number]) * 1000 for number in range(50)]

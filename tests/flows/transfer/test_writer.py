@@ -14,7 +14,7 @@ from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.resolve.job import check_settings, copy_settings
 from bao_backup.core.resolve.local import settings_from_document
-from bao_backup.core.run.environment import from_environment, to_environment
+from bao_backup.core.run.settings import from_environment, to_environment
 from bao_backup.core.run.tasks import document_for
 
 SOURCE = Path(bao_backup.__file__).parent
@@ -41,7 +41,7 @@ def test_no_snapshot_bypasses_the_writer():
     """`Store.put` is the only way to store a stream. Beside the pipeline, a probe and a wrapper call it."""
     calls = callers()
     pipeline, writer = "flows/transfer/pipeline.py", "flows/transfer/writer.py"
-    assert calls["put"] == {pipeline, "flows/check/storage.py", "flows/transfer/impatient.py"}
+    assert calls["put"] == {pipeline, "flows/check/storage_checks.py", "flows/transfer/fail_fast.py"}
     assert calls["transfer"] | calls["transfer_with_restarts"] == {pipeline, writer}
     assert calls["encrypted"] == {writer}
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
-from bao_backup.adapters.kubernetes.api.names import (
+from bao_backup.adapters.kubernetes.api.objects import (
     BACKUP_TYPE,
     COMPONENT,
     KEY,

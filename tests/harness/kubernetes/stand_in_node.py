@@ -21,7 +21,7 @@ from tests.harness.kubernetes.pod_fates import Fate, Hangs, NeverStarts, Succeed
 from tests.harness.loop_thread import LoopThread
 from tests.harness.running import Running
 
-from bao_backup.adapters.kubernetes.api.names import CLUSTER, MANAGED_BY, OURS
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER, MANAGED_BY, OURS
 
 SELECTOR = f"{MANAGED_BY}={OURS}"
 #: Seconds between signs of life.

@@ -12,7 +12,7 @@ from tests.harness.openbao.cluster import RaftCluster
 
 from bao_backup.cli.main import main
 from bao_backup.core.snapshot.reader import ArchiveReader
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 
 class Shell:

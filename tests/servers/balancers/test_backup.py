@@ -14,7 +14,7 @@ from tests.harness.ports import free_ports
 from tests.harness.process import wait_until
 from tests.harness.proxies.nginx import BALANCERS, PASSTHROUGH, RANDOM, ROUND_ROBIN, Nginx
 
-from bao_backup.core.policies.server import CAPABILITIES, SNAPSHOT, to_hcl
+from bao_backup.core.policies.openbao import CAPABILITIES, SNAPSHOT, to_hcl
 
 pytestmark = pytest.mark.servers
 

@@ -10,7 +10,7 @@ import pytest
 from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, VAULT
 from tests.harness.proxies.nginx import BALANCERS, PASSTHROUGH, ROUND_ROBIN, Nginx
 from tests.servers.balancers.test_backup import cut_off
-from tests.servers.recovery.accident import Accident
+from tests.servers.secrets.accident import Accident
 
 from bao_backup.cli.main import main
 from bao_backup.cli.program import program

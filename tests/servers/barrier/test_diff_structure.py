@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from tests.harness.openbao.server_program import OPENBAO, VAULT
-from tests.servers.recovery.accident import Accident
+from tests.servers.secrets.accident import Accident
 
 from bao_backup.api import Keys, open_snapshot
 from bao_backup.cli.main import main

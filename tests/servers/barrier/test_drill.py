@@ -20,8 +20,8 @@ from tests.harness.openbao.server_program import OPENBAO, OPENBAO_BEFORE, VAULT,
 from tests.harness.process import wait_until
 from tests.servers.barrier.filled import Filled
 
-from bao_backup.adapters.drill import keeper
-from bao_backup.adapters.drill.server import NamespacedServer
+from bao_backup.adapters.drill import supervisor
+from bao_backup.adapters.drill.isolated_server import NamespacedServer
 from bao_backup.cli.main import main
 from bao_backup.core.drill.canary import secret_digest
 from bao_backup.core.drill.server_choice import Release
@@ -76,7 +76,7 @@ def test_vault_is_drilled_without_autopilot() -> None:
         server.start()
         setup.initialise()
         wait_until("a leader", lambda: setup.state() is NodeState.ACTIVE, seconds=60)
-        assert "disabling autopilot" in (server.folder / keeper.LOG).read_text(encoding="utf-8")
+        assert "disabling autopilot" in (server.folder / supervisor.LOG).read_text(encoding="utf-8")
 
 
 @pytest.mark.parametrize("filled", CASES[:1], indirect=True, ids=["killed"])

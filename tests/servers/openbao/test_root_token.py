@@ -18,7 +18,7 @@ from tests.harness.openbao.cluster import RaftCluster
 
 from bao_backup.adapters.openbao import HttpBao
 from bao_backup.adapters.openbao.root_token import RootTokenMaker
-from bao_backup.core.barrier.key_texts import decode_key_text
+from bao_backup.core.barrier.key_encoding import decode_key_text
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.base import InterruptedRunError

@@ -23,7 +23,7 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.restore import RestoreDeniedError, RestoreRefusedError
 from bao_backup.core.errors.server import LoginError, SnapshotDeniedError
-from bao_backup.core.policies.server import (
+from bao_backup.core.policies.openbao import (
     CAPABILITIES,
     FORCE,
     LOOKUP,

@@ -21,9 +21,9 @@ from tests.harness.storage.s3 import S3
 from tests.servers.places import BucketPlace
 from tests.servers.program import Ended, Site
 
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.holds import PINNED
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.policies.request import Purpose
+from bao_backup.core.retention.holds import PINNED
 
 pytestmark = pytest.mark.servers
 

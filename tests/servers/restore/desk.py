@@ -6,6 +6,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
+from tests.fakes.store import MemoryStore
 from tests.flows.runs import run_to
 from tests.flows.site import Listener
 from tests.harness.errors import HarnessError
@@ -27,9 +28,8 @@ from bao_backup.flows.backup.run import BackupFlow
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.find_out import find_out
 from bao_backup.flows.restore.run import RestoreFlow
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
-from bao_backup.testing.store import MemoryStore
 
 RULES = """
 path "sys/storage/raft/snapshot" { capabilities = ["read", "update"] }

@@ -25,7 +25,7 @@ from tests.servers.restore.desk import RULES, Desk, quietly
 
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.restore import OtherKeysError, RestoreNotAppliedError, RestoreUnknownError
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 pytestmark = pytest.mark.servers
 

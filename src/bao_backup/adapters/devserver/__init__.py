@@ -4,8 +4,7 @@ For demonstrations and tests. It keeps nothing on disk, listens on loopback only
 nothing: never put a real secret into it.
 """
 
-from bao_backup.adapters.devserver.serve import serve_development
-from bao_backup.adapters.devserver.server import DevelopmentServer
+from bao_backup.adapters.devserver.node import DevelopmentServer, serve_development
 from bao_backup.adapters.devserver.state import DevelopmentCluster
 
 __all__ = ["DevelopmentCluster", "DevelopmentServer", "serve_development"]

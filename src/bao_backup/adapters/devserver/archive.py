@@ -10,8 +10,7 @@ from collections.abc import Iterator
 from typing import IO, NamedTuple
 from urllib.parse import urlsplit
 
-from bao_backup.adapters.devserver.barrier import HEAD_SIZE, Barrier, BarrierError
-from bao_backup.adapters.devserver.content import MOUNT, open_records
+from bao_backup.adapters.devserver.records import HEAD_SIZE, MOUNT, Barrier, BarrierError, open_records
 from bao_backup.adapters.devserver.state import VERSION, DevelopmentCluster
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Server

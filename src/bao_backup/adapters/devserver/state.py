@@ -9,8 +9,15 @@ import uuid
 from dataclasses import dataclass, fields
 from datetime import UTC, datetime
 
-from bao_backup.adapters.devserver.barrier import Barrier, BarrierError
-from bao_backup.adapters.devserver.content import Content, Logins, Policy, Secret, open_records
+from bao_backup.adapters.devserver.records import (
+    Barrier,
+    BarrierError,
+    Content,
+    Logins,
+    Policy,
+    Secret,
+    open_records,
+)
 
 #: The version whose API the development server imitates.
 VERSION = "2.4.4"

@@ -13,7 +13,7 @@ import subprocess
 from pathlib import Path
 
 from bao_backup.adapters.drill.confined import LIBRARIES
-from bao_backup.adapters.drill.launcher import ANSWER_SECONDS, Executable
+from bao_backup.adapters.drill.programs import ANSWER_SECONDS, Executable
 from bao_backup.core.errors.drill import DrillServerMissingError
 
 #: elf(5), by class (32 and 64 bits): e_phoff, e_phentsize and e_phnum; then p_type, p_offset and p_filesz.

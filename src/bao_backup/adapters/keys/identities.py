@@ -11,7 +11,7 @@ from typing import NamedTuple
 import pyrage
 
 from bao_backup.core.errors.keys import IdentityError
-from bao_backup.ports.identity import Identity
+from bao_backup.ports.keys import Identity
 from bao_backup.user_input import read_text
 
 _FORMS = "use a key file from age-keygen, or an ed25519 or RSA SSH private key"

@@ -10,8 +10,7 @@ from collections.abc import Sequence
 
 import pyrage
 
-from bao_backup.core.documents.encryption import parse_recipient
-from bao_backup.core.documents.recipient_lists import read_recipients
+from bao_backup.core.documents.encryption import parse_recipient, read_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import shown_name
 

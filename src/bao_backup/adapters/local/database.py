@@ -18,8 +18,8 @@ from typing import Any
 
 import msgspec
 
-from bao_backup.adapters.local.exclusive import inode_of
-from bao_backup.adapters.local.schema import IS_INCOMPLETE, SCHEMA_VERSION, migration_from
+from bao_backup.adapters.local.locks import inode_of
+from bao_backup.adapters.local.migrations import IS_INCOMPLETE, SCHEMA_VERSION, migration_from
 from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.ownership import check_link, foreign_file, open_file, why_of

@@ -18,13 +18,13 @@ from typing import NamedTuple
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters
 from bao_backup.adapters.local.database import DATABASE, Access, Database
 from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.exclusive import manager_runs
+from bao_backup.adapters.local.locks import manager_runs
 from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name, hold_claim
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_holding
+from bao_backup.core.reconcile.backup.preflight import restore_holder, restore_holding
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, command_warnings
 from bao_backup.core.resolve.run import addresses_of
 from bao_backup.core.run.outcome import NOT_CHECKED, Result

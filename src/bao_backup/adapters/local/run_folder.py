@@ -14,7 +14,7 @@ from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
-from bao_backup.adapters.local.file_lock import is_locked, wait_for_lock
+from bao_backup.adapters.local.locks import is_locked, wait_for_lock
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result

@@ -13,8 +13,8 @@ from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterStat
 from bao_backup.adapters.local.database import DATABASE, Database
 from bao_backup.adapters.local.documents import ClusterDocuments, ClusterEntry, Locate
 from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.exclusive import hold, hold_again
 from bao_backup.adapters.local.executors import Executors
+from bao_backup.adapters.local.locks import hold, hold_again
 from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.adapters.local.restore_lock import is_abandoned
 from bao_backup.adapters.local.runs import RunRow, RunTable
@@ -32,7 +32,7 @@ from bao_backup.core.reconcile.backup.observed import (
     RecordEvent,
     StartTask,
 )
-from bao_backup.core.reconcile.backup.operation_lock import restore_holding
+from bao_backup.core.reconcile.backup.preflight import restore_holding
 from bao_backup.core.run.tasks import command_of, document_for
 from bao_backup.ports import Clock
 

@@ -16,8 +16,7 @@ from urllib.parse import parse_qs
 from bao_backup.core.errors.configuration import ConfigurationError, NotificationError
 from bao_backup.core.errors.keys import ExtraMissingError
 from bao_backup.core.health.finding import Severity
-from bao_backup.core.notify.markup import as_markdown, as_text
-from bao_backup.core.notify.message import Kind, Message
+from bao_backup.core.notify.message import Kind, Message, as_markdown, as_text
 from bao_backup.core.notify.receivers import Receiver
 from bao_backup.net.client import HttpAnswer, NoAnswerError
 

@@ -9,8 +9,9 @@ from collections.abc import Mapping
 import msgspec
 
 from bao_backup.adapters.openbao.connection import ServerConnection
-from bao_backup.adapters.openbao.refusals import (
+from bao_backup.adapters.openbao.errors import (
     BALANCER,
+    Reply,
     is_header_refused,
     is_rate_limit,
     is_turned_away,
@@ -18,9 +19,8 @@ from bao_backup.adapters.openbao.refusals import (
     is_wrong_node,
     retry_after,
 )
-from bao_backup.adapters.openbao.reply import Reply
 from bao_backup.core.errors.server import LeaderLostError
-from bao_backup.core.server.throttling import BRIEF_WAIT, LONGEST_WAIT, pause_after_refusal
+from bao_backup.core.server.connection import BRIEF_WAIT, LONGEST_WAIT, pause_after_refusal
 
 __all__ = ["Reply", "Retries", "ask_once", "call", "connect_to_leader", "exchange", "headers"]
 

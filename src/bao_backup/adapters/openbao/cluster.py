@@ -37,15 +37,14 @@ from bao_backup.adapters.openbao.queries import (
 )
 from bao_backup.adapters.openbao.route import SAMPLES
 from bao_backup.adapters.openbao.session import LeaderSession
-from bao_backup.adapters.openbao.snapshot.checked import LeaderSnapshot
+from bao_backup.adapters.openbao.snapshot.freshness import LeaderSnapshot
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, LoginError
-from bao_backup.core.schedule.expiry import Expiry, Lifetimes
-from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.schedule.credential_expiry import Expiry, Lifetimes
+from bao_backup.core.server.auth_methods import AuthMethod, LoginFacts
 from bao_backup.core.server.connection import usable_endpoints
-from bao_backup.core.server.login import LoginFacts
 from bao_backup.core.server.nodes import Leader, Node, OwnAnswer
 from bao_backup.core.server.routes import Route
 from bao_backup.core.snapshot.contents import Seal

@@ -17,7 +17,7 @@ from bao_backup.adapters.openbao.calls import (
     headers,
 )
 from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, is_lasting
-from bao_backup.adapters.openbao.refusals import is_rate_limit, is_standby, is_turned_away, is_wrong_node
+from bao_backup.adapters.openbao.errors import is_rate_limit, is_standby, is_turned_away, is_wrong_node
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.products import product_of_server

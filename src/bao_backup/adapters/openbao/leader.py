@@ -21,8 +21,15 @@ from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderError, ServerAddressError, ServerUntrustedError
 from bao_backup.core.server.connection import Endpoint, parse_address, plain_http_hint
-from bao_backup.core.server.no_leader import LOST_QUORUM, are_uninitialized, required_action, suggest_cause
-from bao_backup.core.server.nodes import Leader, Node, NodeState
+from bao_backup.core.server.nodes import (
+    LOST_QUORUM,
+    Leader,
+    Node,
+    NodeState,
+    are_uninitialized,
+    required_action,
+    suggest_cause,
+)
 
 _DOING = "find the active node of the cluster"
 #: After so many answers of sealed or removed nodes, or of a proxy, an address counts as such.

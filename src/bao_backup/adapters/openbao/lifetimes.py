@@ -15,11 +15,11 @@ from msgspec.structs import replace
 
 from bao_backup.adapters.openbao.calls import call
 from bao_backup.adapters.openbao.connection import ServerConnection
-from bao_backup.adapters.openbao.refusals import is_unknown_token
+from bao_backup.adapters.openbao.errors import is_unknown_token
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LoginError
-from bao_backup.core.schedule.expiry import Credential, Expiry, Lifetimes, expiry_of
-from bao_backup.core.server.login import ALLOW_LOOKUP, END_UNKNOWN
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, Lifetimes, expiry_of
+from bao_backup.core.server.auth_methods import ALLOW_LOOKUP, END_UNKNOWN
 from bao_backup.net.tls import validities, validities_of_chain
 from bao_backup.user_input import read_text
 

@@ -21,9 +21,9 @@ from bao_backup.adapters.openbao.connection import (
     read_authorities,
     tls_context,
 )
+from bao_backup.adapters.openbao.errors import is_unknown_token
 from bao_backup.adapters.openbao.health import HealthAnswer, probe_health
 from bao_backup.adapters.openbao.leader import Resolve, ask_all, resolve
-from bao_backup.adapters.openbao.refusals import is_unknown_token
 from bao_backup.adapters.openbao.restore import send
 from bao_backup.adapters.openbao.route import SAMPLES, sample_health
 from bao_backup.core.documents.auth import ServerAccess

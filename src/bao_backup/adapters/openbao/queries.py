@@ -10,10 +10,10 @@ from email.utils import parsedate_to_datetime
 
 from bao_backup.adapters.openbao.calls import Reply, ask_once, call, headers
 from bao_backup.adapters.openbao.connection import ServerConnection, explain
-from bao_backup.adapters.openbao.refusals import is_unknown_token, read_refusal
+from bao_backup.adapters.openbao.errors import is_unknown_token, read_refusal
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.errors.server import LeaderLostError, UnknownTokenError
-from bao_backup.core.server.login import LoginFacts
+from bao_backup.core.server.auth_methods import LoginFacts
 from bao_backup.core.server.nodes import OwnAnswer
 from bao_backup.core.snapshot.contents import Seal
 

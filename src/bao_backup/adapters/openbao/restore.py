@@ -19,7 +19,7 @@ from typing import cast
 
 from bao_backup.adapters.openbao.calls import Reply, connect_to_leader, headers
 from bao_backup.adapters.openbao.connection import ServerConnection, explain
-from bao_backup.adapters.openbao.refusals import is_turned_away, listener_hint, read_refusal
+from bao_backup.adapters.openbao.errors import is_turned_away, listener_hint, read_refusal
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.restore import (
     RestoreCutOffError,

@@ -8,8 +8,7 @@ from contextlib import closing, suppress
 
 from bao_backup.adapters.openbao.calls import HEALTH, LEADER, NODES_BEHIND_AN_ADDRESS, call, exchange
 from bao_backup.adapters.openbao.connection import ServerConnection, explain
-from bao_backup.adapters.openbao.refusals import BALANCER, is_standby, read_refusal
-from bao_backup.adapters.openbao.reply import Reply
+from bao_backup.adapters.openbao.errors import BALANCER, Reply, is_standby, read_refusal
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.server import LeaderLostError, ServerAddressError
 from bao_backup.core.server.connection import Endpoint, parse_address

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 from bao_backup.adapters.openbao.calls import Reply, call
 from bao_backup.adapters.openbao.connection import ServerAddress, ServerConnection, explain, trust
-from bao_backup.core.barrier.transit import TransitKey
+from bao_backup.core.barrier.seal_key import TransitKey
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.keys import KeyServiceError

@@ -12,7 +12,7 @@ from bao_backup.adapters.storage.adapter import StoreAdapter
 from bao_backup.adapters.storage.credentials.reload import Again
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, expiry_of
 from bao_backup.core.storage.credential_files import NAMES_ENDPOINT
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import find_credentials

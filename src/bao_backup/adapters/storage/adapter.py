@@ -7,7 +7,7 @@ from typing import NamedTuple
 
 from bao_backup.adapters.storage.credentials.reload import Again
 from bao_backup.core.documents.target import Target
-from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.ports import Store
 
 

@@ -12,8 +12,8 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.blocking import FILE_SECONDS, within
-from bao_backup.cli.announce import announce, announce_targets, announced, failed_copies
 from bao_backup.cli.invocation import Invocation
+from bao_backup.cli.notifications import announce, announce_targets, announced, failed_copies
 from bao_backup.cli.selection.backups import class_option
 from bao_backup.cli.selection.cluster import (
     ClusterSelection,
@@ -26,19 +26,19 @@ from bao_backup.cli.selection.cluster import (
 )
 from bao_backup.cli.selection.encryption import encrypt_option, refuse_recipients, with_variable
 from bao_backup.cli.selection.manager import state_option
-from bao_backup.cli.selection.server import ServerOptions, refuse_server_options, server_options
-from bao_backup.cli.selection.waiting import retry_policy, wait_option
+from bao_backup.cli.selection.server_options import ServerOptions, refuse_server_options, server_options
+from bao_backup.cli.selection.timeouts import retry_policy, wait_option
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.request import kind_of_trigger
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.core.schedule.expiry import is_due
+from bao_backup.core.schedule.credential_expiry import is_due
 from bao_backup.core.text import duration_in_words, size_in_words
 from bao_backup.executor.backup import hold_own_claim
-from bao_backup.executor.targets import TargetLog, run_backups
+from bao_backup.executor.targets.fallback import TargetLog, run_backups
 from bao_backup.flows.backup.run import RetryPolicy
 from bao_backup.terminal.output import (
     discard_output,

@@ -6,15 +6,15 @@ from pathlib import Path
 
 import click
 
-from bao_backup.cli.announce import announce, announced
+from bao_backup.cli.notifications import announce, announced
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.drill import DrillOptions, drill_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import find_snapshot
-from bao_backup.cli.selection.waiting import longest_pause, seconds_of
+from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
 from bao_backup.core.drill.result import DrillResult, step_label
 from bao_backup.core.text import size_in_words
-from bao_backup.executor.tasks.frame import run_task
+from bao_backup.executor.tasks.runner import run_task
 from bao_backup.executor.tasks.table import DRILL
 from bao_backup.terminal.output import (
     output_option,

@@ -119,7 +119,7 @@ def _policy_request(
 
 
 def _accounts(cluster: str) -> Accounts:
-    from bao_backup.adapters.kubernetes.api import names
+    from bao_backup.adapters.kubernetes.api import objects
 
-    components = (names.BACKUP_COMPONENT, names.RESTORE_COMPONENT)
-    return Accounts(*(names.service_account_name(cluster, component) for component in components))
+    components = (objects.BACKUP_COMPONENT, objects.RESTORE_COMPONENT)
+    return Accounts(*(objects.service_account_name(cluster, component) for component in components))

@@ -8,7 +8,7 @@ import click
 
 from bao_backup.adapters.keys.unseal_keys import read_shares
 from bao_backup.cli.selection.cluster import verbose_option
-from bao_backup.cli.selection.server import ServerOptions, require_connection, server_options
+from bao_backup.cli.selection.server_options import ServerOptions, require_connection, server_options
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.keys import KeysUnusableError

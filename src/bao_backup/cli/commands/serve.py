@@ -11,13 +11,13 @@ from pathlib import Path
 import click
 
 from bao_backup.adapters.local.database import DATABASE
-from bao_backup.adapters.local.published import publish_options
+from bao_backup.adapters.local.manager_files import publish_options
 from bao_backup.adapters.notify.ledger_file import LedgerFile
 from bao_backup.cli.remedies import RemedyCompleter, path_options
 from bao_backup.cli.selection.cluster import missing_configuration, secrets_beside, secrets_option
 from bao_backup.cli.selection.manager import page_option, state_option
 from bao_backup.cli.selection.notify import NotifyOptions, notify_options
-from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.managers.embedded import LocalManager, figures_of
 from bao_backup.managers.folders import check_folders
 from bao_backup.managers.http import is_loopback, serving_web

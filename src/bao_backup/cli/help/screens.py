@@ -1,24 +1,92 @@
-"""Prints the help of a command: one screen for `-h`, and everything for `--help`."""
+"""Prints the help of a command: one screen for `-h`, and everything for `--help`.
+
+Splits a command's epilog into its examples and its notes.
+
+An epilog starts with "Examples:". An example is an indented command, and a backslash continues it on the next
+line. Unindented lines introduce the examples below them. Whatever follows the last example is a note.
+
+Which options the short help shows, and under which title the full help lists each option.
+"""
 
 from __future__ import annotations
 
 import inspect
+import re
 import textwrap
 from collections.abc import Iterable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 import click
 
 from bao_backup.cli.aliases import describe_aliases
 from bao_backup.cli.command_table import COMMANDS, COMMON_COMMANDS, TASKS
-from bao_backup.cli.help.examples import Epilog
 from bao_backup.cli.help.options import OptionHelp, describe_option
-from bao_backup.cli.help.sections import COMMON_OPTIONS, OWN, SECTIONS, SHORT_LIST, TITLES
+from bao_backup.cli.printed_commands import PROGRAM
 
 #: The short help shows as many examples as fit into this height.
 SCREEN_LINES = 30
 #: Longer names of options get a line of their own.
 _NAME_COLUMNS = 26
+
+_INDENTED_BLOCK = re.compile(r"(?:^  .*\n)+", re.MULTILINE)
+_COMMAND = re.compile(r"^  (?:.*\\\n)*.*", re.MULTILINE)
+
+#: Command -> the options that `-h` shows, in this order. A command that is missing here shows all of its own.
+COMMON_OPTIONS = {
+    "init": "--file --address --login --target --schedule --notify --non-interactive",
+    "check": "--config --cluster --target --address --kubernetes --output",
+    "backup": "--config --cluster --target --encrypt-to --class --silent --output",
+    "list": "--config --cluster --target --all-clusters --since --latest --output",
+    "show": "--config --cluster --target --output",
+    "restore": "--config --cluster --target --before --dry-run --to --init --yes",
+    "secrets list": "--config --cluster --unseal-keys --namespace --raw --output",
+    "secrets get": "--config --cluster --unseal-keys --namespace --version --field --output",
+    "secrets diff": "--config --cluster --unseal-keys --values --output",
+    "secrets history": "--config --cluster --unseal-keys --since --values --output",
+    "secrets restore": "--config --unseal-keys --to --recursive --into --dry-run --yes",
+    "browse": "--config --cluster --target --unseal-keys --server-binary",
+    "download": "--config --cluster --target --identity --overwrite",
+    "root-token": "--to --ca-file --cancel-open",
+    "status": "--state --kubernetes --namespace --events --watch --output",
+    "health": "--state --kubernetes --config --target --max-age --output",
+    "trigger": "--state --kubernetes --wait --timeout --class",
+    "serve": "--config --state --listen --max-runs --log-format --notify-file",
+    "operator": "--image --namespace --listen --max-runs --log-format --notify-file",
+    "verify": "--config --cluster --target --all --since --identity --output",
+    "scrub": "--config --cluster --target --every-days --max-bytes --dry-run",
+    "prove": "--config --cluster --target --unseal-keys --static-key --kms",
+    "drill": "--config --cluster --target --unseal-keys --canary --server-binary",
+    "inspect": "--config --cluster --target --identity --keys --output",
+    "diff": "--config --cluster --target --output",
+    "report": "--config --cluster --target --since --trusted-key --output",
+    "prune": "--config --cluster --target --max-count --keep-daily --max-age --dry-run",
+    "pin": "--config --cluster --target --until --reason",
+    "unpin": "--config --cluster --target --reason",
+    "accept": "--config --cluster --target --reason",
+    "discard": "--config --cluster --target --reason --unseal-keys --yes",
+    "copy": "--config --cluster --target --into --since --encrypt-to",
+    "reseal": "--config --static-key --kms --shares --threshold --file --into",
+    "notify test": "--config --notify --notify-file --ping",
+    "policy": "--config --cluster --for --target-name --output",
+}
+
+#: A command with no more options than this lists them in one section.
+SHORT_LIST = 12
+#: The section of a command's own options. It comes first.
+OWN = "Options"
+#: Title -> options that many commands share.
+SECTIONS = {
+    "Cluster and target": "--config --cluster --secrets --target --target-name --credentials --trusted-key",
+    "Server": "--address --to --token-file --ca-file --server-name --allow-insecure --follow-leader",
+    "Keys": "--identity --identity-secret --encrypt-to --unseal-keys --namespace-keys --static-key"
+    " --kms --kms-endpoint --transit --transit-token --transit-ca",
+    "Kubernetes": "--kubernetes --kubeconfig --context",
+    "Notifications": "--notify --notify-file --notify-config-map --ping --page-url",
+    "Output": "--output --json --result --log-format --quiet --silent --verbose -h --help",
+}
+#: Option -> the title of its section.
+TITLES = {name: title for title, names in SECTIONS.items() for name in names.split()}
 
 
 def _print_short_help(context: click.Context, _: click.Parameter, wanted: bool) -> None:
@@ -161,3 +229,29 @@ def _common(context: click.Context) -> Sequence[OptionHelp]:
     if path in COMMON_OPTIONS:
         return [entries[name] for name in COMMON_OPTIONS[path].split() if name in entries]
     return [entry for name, entry in entries.items() if name not in {"--verbose", "-h", "--help"}]
+
+
+class Epilog(NamedTuple):
+    """The parts of an epilog, as they are printed."""
+
+    #: All examples, with their introductions.
+    examples: str
+    notes: str
+
+    @classmethod
+    def parse(cls, epilog: str | None) -> Epilog:
+        """Split the text after the last indented block that runs this program."""
+        text = (epilog or "").replace("\b\n", "").replace("\b", "") + "\n"
+        ends = [block.end() for block in _INDENTED_BLOCK.finditer(text) if f"{PROGRAM} " in block[0]]
+        end = max(ends, default=0)
+        return cls(text[:end].strip("\n"), text[end:].strip("\n"))
+
+    def first_examples(self, max_lines: int) -> list[str]:
+        """The leading examples that need no introduction and fit into `max_lines`. At least one."""
+        block = _INDENTED_BLOCK.search(self.examples + "\n")
+        lines: list[str] = []
+        for example in _COMMAND.findall(block[0] if block else ""):
+            if lines and len(lines) + example.count("\n") + 1 > max_lines:
+                break
+            lines += example.splitlines()
+        return lines

@@ -16,13 +16,12 @@ from click.core import ParameterSource
 from msgspec.structs import replace
 
 from bao_backup.cli.invocation import read_once
-from bao_backup.cli.selection.typed_target import folder_of_url, url_of_option
+from bao_backup.cli.selection.target_url import folder_of_url, url_of_option
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
-from bao_backup.core.run.environment import from_environment
-from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.run.settings import RunSettings, from_environment
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.settings import USER_LOGIN
 from bao_backup.file_names import absolute_name

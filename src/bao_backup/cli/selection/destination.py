@@ -8,7 +8,7 @@ from bao_backup.cli.selection.cluster import ClusterSelection, load_document
 from bao_backup.cli.selection.encryption import with_variable
 from bao_backup.cli.selection.location import with_real_target
 from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, open_target
-from bao_backup.executor.destination import destination_of
+from bao_backup.executor.targets.destination import destination_of
 
 
 def open_destination(

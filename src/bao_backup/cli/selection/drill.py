@@ -13,7 +13,7 @@ import click
 from bao_backup.cli.selection.keys import keys_options
 from bao_backup.cli.selection.snapshot import NamedSnapshot
 from bao_backup.core.catalog.names import is_encrypted
-from bao_backup.core.documents.upkeep import (
+from bao_backup.core.documents.maintenance import (
     KMS_ENDPOINT,
     KMS_KEY,
     STATIC_KEY,

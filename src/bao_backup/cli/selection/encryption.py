@@ -12,7 +12,7 @@ import click
 
 from bao_backup.cli.selection.cluster import ClusterSelection, F
 from bao_backup.cli.variables import ENCRYPT_TO, IGNORED_BESIDE_DOCUMENT
-from bao_backup.core.documents.recipient_lists import read_recipients
+from bao_backup.core.documents.encryption import read_recipients
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.terminal.output import print_message
 

@@ -16,10 +16,10 @@ from bao_backup.core.documents.target_url import format_target_url, parse_target
 from bao_backup.core.errors.base import BaoBackupError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import CredentialFiles, find_credentials
-from bao_backup.executor.enclosing import PROBE_SECONDS, EnclosingTarget, find_enclosing
-from bao_backup.executor.selected import OpenTarget
+from bao_backup.executor.targets.enclosing import PROBE_SECONDS, EnclosingTarget, find_enclosing
+from bao_backup.executor.targets.selected import OpenTarget
 from bao_backup.file_names import absolute_name
-from bao_backup.flows.catalog.folders import backups_by_folder
+from bao_backup.flows.catalog.find import backups_by_folder
 from bao_backup.terminal.output import print_message
 
 if TYPE_CHECKING:

@@ -12,16 +12,16 @@ from msgspec.structs import replace
 from bao_backup.cli.selection.cluster import ClusterSelection, open_document, secrets_beside
 from bao_backup.cli.selection.encryption import refuse_recipients, with_variable
 from bao_backup.cli.selection.location import with_real_target
-from bao_backup.cli.selection.server import (
+from bao_backup.cli.selection.server_options import (
     ServerOptions,
     client_certificate,
     select_connection,
     select_server,
 )
 from bao_backup.cli.selection.target import OpenTarget, open_target, select_backups, signing_file_of
+from bao_backup.core.catalog.name_matching import backup_path, key_in
 from bao_backup.core.catalog.names import cluster_prefix, parse_key
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.catalog.spellings import backup_path, key_in
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.backup_url import fits_target, other_store_error

@@ -16,19 +16,19 @@ from bao_backup.cli.selection.cluster import ClusterSelection, missing_configura
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.keys import KeySource, keys_options
 from bao_backup.cli.selection.target import SelectedBackups, find_copies, select_backups, selected_at
-from bao_backup.core.catalog.attestation import AttestationKind, Predicate
-from bao_backup.core.catalog.spellings import is_id
+from bao_backup.core.attestations.statement import AttestationKind, Predicate
+from bao_backup.core.catalog.name_matching import is_id
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.executor.statements import attest_beside
+from bao_backup.executor.attestations import attest_beside
 from bao_backup.flows.barrier.unseal import Unsealed
 from bao_backup.flows.catalog.find import LATEST
-from bao_backup.flows.catalog.read import Readable
-from bao_backup.flows.catalog.reading import unless_damaged, verify_listed
-from bao_backup.flows.catalog.source import SnapshotSource, find_object, open_source
-from bao_backup.flows.catalog.stand_ins import Copies, read_any
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable
+from bao_backup.flows.targets.failover import Copies, read_any
+from bao_backup.flows.verify.reader import unless_damaged, verify_listed
+from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
 from bao_backup.terminal.output import print_message, quiet_option
 from bao_backup.terminal.progress import reporter_for
 from bao_backup.terminal.reporter import ScopedReporter

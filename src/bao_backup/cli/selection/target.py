@@ -22,29 +22,29 @@ from bao_backup.cli.selection.location import open_url, warn_of_nesting, with_re
 from bao_backup.cli.selection.lookup import lookup_in_document, lookup_of
 from bao_backup.cli.selection.without_document import cluster_of_target
 from bao_backup.core.catalog.listing import ClusterBackups, catalogue_of_all
+from bao_backup.core.catalog.name_matching import find_backups
 from bao_backup.core.catalog.names import Task, is_object_name, parse_key
-from bao_backup.core.catalog.others import other_snapshots
-from bao_backup.core.catalog.spellings import find_backups
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.catalog.unmanaged import other_snapshots
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import Target
 from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.storage.objects import Stored
-from bao_backup.executor.enclosing import find_enclosing, target_as_written
-from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.targets.enclosing import find_enclosing, target_as_written
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_other
-from bao_backup.flows.catalog.long_wait import announcing_wait
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.long_wait import announcing_wait
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
 
 if TYPE_CHECKING:
-    from bao_backup.flows.catalog.across import ListedTarget
-    from bao_backup.flows.catalog.lookup import Lookup
-    from bao_backup.flows.catalog.stand_ins import Copies
+    from bao_backup.flows.targets.failover import Copies
+    from bao_backup.flows.targets.listings import ListedTarget
+    from bao_backup.flows.targets.lookup import Lookup
 
 __all__ = [
     "OpenTarget",

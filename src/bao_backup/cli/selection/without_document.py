@@ -7,7 +7,7 @@ from pathlib import Path
 
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.location import with_real_target
-from bao_backup.cli.selection.server import SelectedServer, ServerOptions, select_server
+from bao_backup.cli.selection.server_options import SelectedServer, ServerOptions, select_server
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.configuration import ConfigurationError

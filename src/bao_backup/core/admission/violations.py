@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from bao_backup.core.admission.allowlist import Allowlist, matches
-from bao_backup.core.admission.hosts import allows_server, allows_store
+from bao_backup.core.admission.allowlist import Allowlist, allows_server, allows_store, matches
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
 from bao_backup.core.documents.cluster import OpenBaoCluster

@@ -13,8 +13,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE
-from bao_backup.core.barrier.key_texts import decode_key_text, resembles_key
-from bao_backup.core.barrier.key_wrappings import Wrapping, wrapping_of_file, wrapping_of_word
+from bao_backup.core.barrier.key_encoding import (
+    Wrapping,
+    decode_key_text,
+    resembles_key,
+    wrapping_of_file,
+    wrapping_of_word,
+)
 from bao_backup.core.decoding import Limit, LimitError, check_shape, decode_text
 from bao_backup.core.errors.keys import KeysUnusableError
 

@@ -14,7 +14,7 @@ from collections.abc import Sequence
 import msgspec
 
 from bao_backup.core.barrier.aes_gcm import KEY_SIZE, NONCE_SIZE, AesGcm, Cipher
-from bao_backup.core.barrier.forms import unwrap
+from bao_backup.core.barrier.record_forms import unwrap
 
 KEYRING_PATH = b"core/keyring"
 #: Term and version, before the nonce.

@@ -6,10 +6,10 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 
-from bao_backup.core.barrier.forms import Form, form_of
+from bao_backup.core.attestations.opened import OpenedRecords
 from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyrings
+from bao_backup.core.barrier.record_forms import Form, form_of
 from bao_backup.core.barrier.sealed import namespace_prefix
-from bao_backup.core.catalog.opened import OpenedRecords
 from bao_backup.core.errors.base import printable
 from bao_backup.core.snapshot.areas import LEAVES, OTHER, Areas
 from bao_backup.core.snapshot.contents import Area

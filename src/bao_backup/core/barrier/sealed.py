@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 
 from bao_backup.core.barrier.aes_gcm import AesGcm
-from bao_backup.core.barrier.forms import Form, form_of
 from bao_backup.core.barrier.keyring import (
     KEYRING_PATH,
     Keyring,
@@ -17,6 +16,7 @@ from bao_backup.core.barrier.keyring import (
     open_keyring,
     read_root_key,
 )
+from bao_backup.core.barrier.record_forms import Form, form_of
 from bao_backup.core.errors.keys import RecordsUnreadableError, SealUnsupportedError
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY, read_seal

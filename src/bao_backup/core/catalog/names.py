@@ -2,6 +2,10 @@
 
 A key is `<pathPrefix>/<namespace>/<cluster>/[<class>-]<timestamp>-<id>.snap`. Its receipt is the same key
 plus `.json`. Encryption adds `.age`. Names are functions of the slot, so a repeated run finds its objects.
+
+Relates the keys of a backup that somebody moved to another path prefix, as with `rclone copy`.
+
+Its receipt and its statements still name the folder that it was made in.
 """
 
 from __future__ import annotations
@@ -56,6 +60,9 @@ _LONGEST_OBJECT_NAME = 253
 _LONGEST_PATH_PREFIX = 512
 # The maximum length of a DNS label, and so of a Job's name and its label on pods.
 _LONGEST_RUN_NAME = 63
+
+#: Namespace, cluster and name: the parts of a key that a move must keep.
+_KEPT_PARTS = 3
 
 
 class BackupName(Value, frozen=True, kw_only=True):
@@ -366,3 +373,17 @@ def _in_label(name: str, room: int) -> str:
 
 def _digits(*parts: str) -> str:
     return sha256("\n".join(parts).encode()).hexdigest()[:8]
+
+
+def folder_of(key: str) -> str:
+    """The folder of an object, without the final slash."""
+    return key.rpartition("/")[0]
+
+
+def moved_to(folder: str, key: str) -> str:
+    """The key that an object has in `folder`, if that is its cluster's folder below any path prefix.
+
+    The key of an object of another cluster is returned as it is.
+    """
+    moved = f"{folder}/{key.rpartition('/')[2]}"
+    return moved if moved.split("/")[-_KEPT_PARTS:] == key.split("/")[-_KEPT_PARTS:] else key

@@ -14,8 +14,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
-from bao_backup.core.catalog.moved import folder_of, moved_to
-from bao_backup.core.catalog.names import is_encrypted, plain_key, stored_key
+from bao_backup.core.catalog.names import folder_of, is_encrypted, moved_to, plain_key, stored_key
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader

@@ -13,8 +13,8 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.installation import ROLE_MISSING
-from bao_backup.core.reconcile.backup.document_status import CONDITION
+from bao_backup.core.health.manager import ROLE_MISSING
+from bao_backup.core.reconcile.backup.conditions import CONDITION
 from bao_backup.core.reconcile.backup.observed import Observed
 from bao_backup.core.reconcile.backup.preflight import describe_problems, preflight
 from bao_backup.core.values import Value

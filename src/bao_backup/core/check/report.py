@@ -17,7 +17,7 @@ from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import ServerClockError
 from bao_backup.core.errors.storage import StorageClockError
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.core.schedule.expiry import Credential, Expiry, is_due
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, is_due
 from bao_backup.core.text import age_in_words, duration_in_words, time_in_words
 from bao_backup.core.values import Value
 

@@ -5,12 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from bao_backup.core.convert.agent_chart import convert_agent_chart
 from bao_backup.core.convert.conversion import Conversion
-from bao_backup.core.convert.older_agent import STORAGES, convert_older_agent
+from bao_backup.core.convert.legacy_agent import STORAGES, convert_older_agent
 from bao_backup.core.convert.openbao_chart import convert_openbao_chart
 from bao_backup.core.convert.settings import DOING, Settings
-from bao_backup.core.convert.snapshot_agent import convert_snapshot_agent
+from bao_backup.core.convert.snapshot_agent import convert_agent_chart, convert_snapshot_agent
 from bao_backup.core.convert.vault_enterprise import convert_vault_enterprise
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.schema.checks import check_object_name

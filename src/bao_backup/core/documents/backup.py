@@ -16,8 +16,8 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
+from bao_backup.core.documents.maintenance import CopySpec, PruneSpec, RestoreTestSpec, ScrubSpec
 from bao_backup.core.documents.recipients import with_recipients
 from bao_backup.core.documents.retention import RetentionSpec
 from bao_backup.core.documents.schema.checks import TextRule, check_age, check_object_name, check_schedule
@@ -32,7 +32,7 @@ from bao_backup.core.documents.schema.rules import (
     Same,
     only_if,
 )
-from bao_backup.core.documents.secondary import (
+from bao_backup.core.documents.secondary_targets import (
     COPY,
     MOST_SECONDARY,
     PLACE,
@@ -43,8 +43,8 @@ from bao_backup.core.documents.secondary import (
 )
 from bao_backup.core.documents.signing import SigningSpec, TrustedKey
 from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.upkeep import CopySpec, PruneSpec, RestoreTestSpec, ScrubSpec
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule import cron
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from posixpath import normpath
 from urllib.parse import parse_qsl, unquote
 
+from bao_backup.core.catalog.name_matching import backup_path
 from bao_backup.core.catalog.names import short_name
-from bao_backup.core.catalog.spellings import backup_path
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.providers import Provider

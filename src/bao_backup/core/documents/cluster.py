@@ -16,12 +16,11 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
+from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.connection import ConnectionSpec
-from bao_backup.core.documents.groups import API_VERSIONS
-from bao_backup.core.documents.ignored import ignored_in_cluster
-from bao_backup.core.documents.ignored_encryption import find_ignored_encryption
+from bao_backup.core.documents.ignored import find_ignored_encryption, ignored_in_cluster
 from bao_backup.core.documents.schema.checks import check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
 from bao_backup.core.documents.schema.part import AnyText, DocumentPart, checked

@@ -3,6 +3,8 @@
 Field for field compatible with the existing OpenBao operator's, with the additions of its later
 versions that mean something here; `source.latest`, `source.before`, `initialize`, `safetyBackup`,
 `auth`, `activeDeadlineSeconds` and `jobTemplate` are our own.
+
+Which target an OpenBaoRestore reads, and which one takes its safety backup.
 """
 
 from __future__ import annotations
@@ -17,16 +19,16 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.bounds import is_bounded
+from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.documents.auth import ONE_LOGIN, Auth, JwtAuthRole, TokenSecretRef
 from bao_backup.core.documents.backup import JobTemplate
-from bao_backup.core.documents.cluster import Metadata
-from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.core.documents.cluster import Metadata, OpenBaoCluster
 from bao_backup.core.documents.ignored import ignored_in_restore
 from bao_backup.core.documents.schema.checks import TextRule, check_object_name
 from bao_backup.core.documents.schema.parsing import read_document
 from bao_backup.core.documents.schema.part import STORED_DEFAULT, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import ExactlyOne, Given, Rule, only_if
-from bao_backup.core.documents.secondary import check_target_name
+from bao_backup.core.documents.secondary_targets import PRIMARY, check_target_name
 from bao_backup.core.documents.status import Condition
 from bao_backup.core.documents.target import SecretName, Target
 from bao_backup.core.storage import settings
@@ -298,3 +300,26 @@ def read_restore_status(status: object) -> RestoreStatus:
     except msgspec.ValidationError:
         phase = next((each for each in RestorePhase if each == given.get("phase")), RestorePhase.UNKNOWN)
         return RestoreStatus(phase=phase)
+
+
+def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, supplier: str = "") -> Target | None:
+    """The target with the backup: the restore's own, or else that of the cluster's backups.
+
+    `supplier` names the cluster's target in which the run found the backup.
+    """
+    return restore.spec.source.target or _target_of_cluster(restore, cluster, supplier)
+
+
+def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, holder: str = "") -> Target | None:
+    """The target for the safety backup: that of the cluster's backups, or else the source. May be None.
+
+    `holder` names the cluster's target that took it, as the run reported.
+    """
+    if not restore.spec.takes_safety_backup:
+        return None
+    return _target_of_cluster(restore, cluster, holder) or restore.spec.source.target
+
+
+def _target_of_cluster(restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str = "") -> Target | None:
+    backup, name = cluster.spec.backup, name or restore.spec.source.target_name or PRIMARY
+    return backup.at(name).target if backup and name in backup.target_names else None

@@ -6,9 +6,9 @@ from typing import Annotated, Any
 
 from msgspec import Meta
 
-from bao_backup.core.catalog.retention_policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
 from bao_backup.core.documents.schema.checks import check_age
 from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.retention.policy import EVIDENCE_DAYS, ClassPolicy, RetentionPolicy
 from bao_backup.core.schedule.duration import parse_duration
 
 _LARGEST_INT32 = 2**31 - 1

@@ -9,8 +9,8 @@ from msgspec import field
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.catalog.holdings import KnownHoldings
-from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.schedule.credential_expiry import Expiry
+from bao_backup.core.targets.emptied import KnownHoldings
 from bao_backup.core.values import Moment, Value
 
 LOCK_HOLDER = "openbaocluster/backup"
@@ -256,7 +256,7 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     first_seen: Moment | None = None
     #: When the credentials end that the last good run used.
     expiries: tuple[Expiry, ...] = ()
-    #: How the last slots ended, in the form of `core.documents.history`.
+    #: How the last slots ended, in the form of `core.documents.slot_history`.
     history: str = ""
     #: The recovery time of the last drill that passed, e.g. "15.2s".
     last_recovery_duration: str = ""

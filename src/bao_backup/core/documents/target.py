@@ -16,16 +16,17 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.names import checked_path_prefix
-from bao_backup.core.documents.encryption import EncryptionSpec
-from bao_backup.core.documents.object_rules import (
+from bao_backup.core.documents.encryption import EncryptionSpec, public_keys
+from bao_backup.core.documents.provider_options import (
     METADATA_RULES,
     READ_AT_ONCE,
     TAG_RULES,
+    AzureOptions,
+    GcsOptions,
+    S3Options,
     check_storage_class,
     in_archive,
 )
-from bao_backup.core.documents.provider_options import AzureOptions, GcsOptions, S3Options
-from bao_backup.core.documents.recipient_lists import public_keys
 from bao_backup.core.documents.schema.checks import (
     TextRule,
     check_bucket,
@@ -37,9 +38,9 @@ from bao_backup.core.documents.schema.checks import (
 from bao_backup.core.documents.schema.part import SIZE, STORED_DEFAULT, DocumentPart, checked
 from bao_backup.core.documents.schema.rules import Given, OneOf, Rule, only_if
 from bao_backup.core.plain_http import EXPECTED_HTTPS_TARGET, is_exposed
-from bao_backup.core.storage.options import LEAST_BANDWIDTH, LockMode
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
+from bao_backup.core.storage.settings import LEAST_BANDWIDTH, LockMode
 
 MIB = 1024 * 1024
 #: The warning of runs and managers about `insecureSkipVerify`.

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bao_backup.core.barrier.mounts import Mount
-from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.drill import CanaryError
 

@@ -11,7 +11,6 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.continuity import AFTER_RESTORE, FORK_ADVICE, advice_on_loss
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.drill import DAMAGE, CanaryError
 from bao_backup.core.errors.storage import ObjectNotFoundError
@@ -22,6 +21,7 @@ from bao_backup.core.health.remedies import (
     remedy_of_canary,
     remedy_of_damage,
 )
+from bao_backup.core.retention.continuity import AFTER_RESTORE, FORK_ADVICE, advice_on_loss
 from bao_backup.core.values import Moment, Value
 
 _LONGEST_MESSAGE = 1000

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from bao_backup.core.catalog.names import backups_named_in, is_encrypted, parse_key, short_name
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 
 # Each module adds its types to the tree of errors, in which a reason is looked up.
 from bao_backup.core.errors import configuration, drill, keys, kubernetes, server, storage  # noqa: F401

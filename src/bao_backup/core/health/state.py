@@ -1,4 +1,7 @@
-"""The state of a cluster in one word, and that of its last backup as a number."""
+"""The state of a cluster in one word, and that of its last backup as a number.
+
+The findings of a cluster as the condition `Ready`, which kubectl, Flux and Argo CD read.
+"""
 
 from __future__ import annotations
 
@@ -7,10 +10,11 @@ from datetime import datetime
 from enum import IntEnum
 from typing import NamedTuple
 
-from bao_backup.core.documents.secondary import COPY, PRIMARY
-from bao_backup.core.documents.status import BackupStatus, TargetStatus
+from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
+from bao_backup.core.documents.status import BackupStatus, Condition, TargetStatus
 from bao_backup.core.health.finding import Code, Finding
-from bao_backup.core.reconcile.backup.pending_pods import pending_pods
+from bao_backup.core.reconcile.backup.conditions import pending_pods
+from bao_backup.core.text import time_in_words
 
 #: While the manager has one of these, a status is only the last known one.
 _STATUS_IS_STALE = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
@@ -21,6 +25,10 @@ _OF_TARGETS = frozenset(
         *(Code(f"{work}{end}") for work in ("Copy", "Scrub", "Prune") for end in ("Failed", "Overdue")),
     }
 )
+
+READY = "Ready"
+#: How the message begins. It tells our condition from another operator's, whose reasons may be the same.
+MARK = "bao-backup: "
 
 
 class LastBackup(IntEnum):
@@ -90,3 +98,26 @@ def targets_of(status: BackupStatus, findings: Sequence[Finding]) -> list[Target
         TargetState(work, taken.get(name), tuple(each for each in findings if about(each) == name))
         for name, work in works.items()
     ]
+
+
+def ready_condition(findings: Sequence[Finding], status: BackupStatus, now: datetime) -> Condition | None:
+    """False with the worst finding, or else True. None for a cluster that asks for no backups."""
+    if findings:
+        worst, *others = findings
+        also = f" (also: {', '.join(dict.fromkeys(each.code for each in others))})" if others else ""
+        verdict, reason, message = "False", worst.code.value, f"{worst.message}; {worst.remedy}{also}"
+    elif status.schedule is None:
+        return None
+    elif status.last_backup_time is None:
+        verdict, reason, message = "True", "AwaitingFirstBackup", "no findings, and no backup yet"
+    else:
+        verdict, reason = "True", "Healthy"
+        message = f"no findings; the last good backup was taken at {time_in_words(status.last_backup_time)}"
+    return Condition(
+        type=READY,
+        status=verdict,
+        reason=reason,
+        message=MARK + message,
+        last_transition_time=now,
+        observed_generation=status.observed_generation,
+    )

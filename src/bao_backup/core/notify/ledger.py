@@ -2,11 +2,16 @@
 
 The ledger is saved before a message is sent, and again after it was accepted. So a crash repeats a message at
 worst. A finding that ends before anybody heard of it stays in the ledger until its end is told.
+
+When a receiver gets its next message: a flood of one kind of finding is gathered into summaries.
+
+Findings that reach nobody. Only the dead man's ping is left to tell of them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable, Mapping
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from hashlib import sha256
 from typing import Literal, NamedTuple
@@ -15,13 +20,14 @@ from zlib import crc32
 import msgspec
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.holdings import KnownHoldings
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.health.evidence import Absence
-from bao_backup.core.health.finding import TOLD_ONCE, Finding, Severity
-from bao_backup.core.health.roster import Roster
+from bao_backup.core.health.finding import TOLD_ONCE, Code, Finding, Severity, found
+from bao_backup.core.health.fleet import Roster
+from bao_backup.core.health.resolution import Absence
 from bao_backup.core.notify.message import Kind, Message, Notice, State
 from bao_backup.core.notify.receivers import receivers_for
+from bao_backup.core.targets.emptied import KnownHoldings
+from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Moment, Value
 
 REMIND_EVERY = {Severity.CRITICAL: timedelta(hours=4), Severity.WARNING: timedelta(hours=24)}
@@ -33,6 +39,14 @@ _MOST_CAUSES = 40
 _WORDED = frozenset({"RunWarning", "DocumentsUnreadable"})
 #: Increase this in a release that rewords warnings or errors, so that an upgrade repeats no notification.
 WORDING = 1
+
+#: After so many notices of one kind within `WINDOW`, the next ones wait for so many seconds.
+PAUSES = ((50, 600.0), (5, 60.0))
+WINDOW = 3600.0
+FIRST_RETRY, LONGEST_RETRY = 2.0, 300.0
+
+#: The ping fails when a finding has been undeliverable for so long. A receiver's restart is shorter.
+UNDELIVERABLE_AFTER = timedelta(minutes=15)
 
 
 class Key(NamedTuple):
@@ -250,3 +264,69 @@ def delivered(ledger: Ledger, name: str, notices: Iterable[Notice], now: datetim
 
 def _key(notice: Notice) -> Key:
     return Key(notice.cluster, notice.code, notice.subject)
+
+
+class Sent(NamedTuple):
+    """An accepted message: its monotonic time, and how many notices of each kind it had."""
+
+    at: float
+    kinds: Counter[tuple[str, str]]
+
+
+def with_sent(history: Sequence[Sent], notices: Iterable[Notice], now: float) -> tuple[Sent, ...]:
+    """The history with one more message, and without those that no longer count."""
+    return (*(each for each in history if now - each.at < WINDOW), Sent(now, Counter(map(_kind, notices))))
+
+
+def is_due(history: Sequence[Sent], notices: Iterable[Notice], now: float) -> bool:
+    """Whether any of the notices may go now. A kind that is new never waits."""
+    for kind in set(map(_kind, notices)):
+        recent = [each for each in history if kind in each.kinds and now - each.at < WINDOW]
+        count = sum(each.kinds[kind] for each in recent)
+        pause = next((seconds for least, seconds in PAUSES if count >= least), None)
+        if pause is None or now - recent[-1].at >= pause:
+            return True
+    return False
+
+
+def retry_after(failures: int) -> float:
+    """Seconds until the next attempt, after so many failures in a row."""
+    return min(FIRST_RETRY * 2.0 ** min(failures - 1, 20), LONGEST_RETRY)
+
+
+def _kind(notice: Notice) -> tuple[str, str]:
+    return notice.label, notice.code
+
+
+def follow_outages(outages: Outages, refusing: Collection[str], now: datetime) -> Outages:
+    """The outages of the receivers that are owed a message, and have not accepted it."""
+    now = now.replace(microsecond=0)
+    return {name: min(outages.get(name, now), now) for name in refusing}  # the clock may have been set back
+
+
+def undeliverable(
+    ledger: Ledger,
+    due: Mapping[str, Sequence[Notice]],
+    outages: Outages,
+    now: datetime,
+    patience: timedelta = UNDELIVERABLE_AFTER,
+) -> list[Notice]:
+    """The open findings that none of their receivers has accepted for `patience`.
+
+    `due` has what each configured receiver is owed.
+    """
+    dead = {name for name, since in outages.items() if now - since >= patience}
+    reachable = {key for name in due.keys() - dead for key in ledger.get(name, {})}
+    stuck = {
+        Key(notice.cluster, notice.code, notice.subject): notice
+        for name in sorted(dead & due.keys())
+        for notice in due[name]
+        if not notice.over
+    }
+    return [notice for key, notice in stuck.items() if key not in reachable]
+
+
+def outage_finding(stuck: Sequence[Notice], outages: Outages) -> Finding:
+    """Why the ping fails, for its body."""
+    message = f"{count_in_words(len(stuck), 'finding')} cannot be delivered to {', '.join(sorted(outages))}"
+    return found(Code.RECEIVER_FAILING, min(outages.values()), message, critical=True)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from bao_backup.core.assignments import UnclearLineError, read_assignments
-from bao_backup.core.notify.runs import FAILURES
+from bao_backup.core.notify.run_findings import FAILURES
 
 #: The name of receivers that were given none. The second is "default-2".
 DEFAULT = "default"

@@ -11,9 +11,8 @@ import re
 from typing import Any
 
 from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
-from bao_backup.core.policies.expiry import JSON, Expiry
 from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, Purpose, needed
-from bao_backup.core.policies.stores import StorePolicies
+from bao_backup.core.policies.stores import JSON, Expiry, StorePolicies
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 
 ROLE = "store-role.json"

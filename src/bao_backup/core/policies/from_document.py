@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target import WorkloadIdentity
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.policies.request import Accounts, PolicyRequest, Purpose

@@ -13,9 +13,8 @@ from typing import Any, NamedTuple
 import msgspec
 
 from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
-from bao_backup.core.policies.expiry import JSON, Expiry
 from bao_backup.core.policies.request import Operation, Permissions, PolicyRequest, Purpose, needed
-from bao_backup.core.policies.stores import StorePolicies
+from bao_backup.core.policies.stores import JSON, Expiry, StorePolicies
 
 #: The annotation that links a Kubernetes ServiceAccount to a Google service account.
 GKE_ACCOUNT = "iam.gke.io/gcp-service-account"

@@ -10,11 +10,10 @@ import math
 from collections.abc import Iterator
 
 from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
-from bao_backup.core.catalog.retention_policy import ClassPolicy
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep
-from bao_backup.core.policies.expiry import Expiry
 from bao_backup.core.policies.request import PolicyRequest
-from bao_backup.core.policies.stores import load_policies
+from bao_backup.core.policies.stores import Expiry, load_policies
+from bao_backup.core.retention.policy import ClassPolicy
 from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 

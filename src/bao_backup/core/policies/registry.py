@@ -6,8 +6,8 @@ from collections.abc import Callable, Mapping
 
 from bao_backup.core.policies.bundle import PolicyBundle
 from bao_backup.core.policies.lifecycle import lifecycle_bundle
+from bao_backup.core.policies.openbao import server_bundle
 from bao_backup.core.policies.request import PolicyRequest
-from bao_backup.core.policies.server import server_bundle
 from bao_backup.core.policies.stores import load_policies
 
 

@@ -9,9 +9,9 @@ from typing import NamedTuple, TypeAlias
 
 import msgspec
 
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.target import Target
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.values import Value
 
 #: The default audience of a pod's token for OpenBao.

@@ -1,4 +1,7 @@
-"""The policies of each provider: the record `POLICIES` of the module that has the provider's name."""
+"""The policies of each provider: the record `POLICIES` of the module that has the provider's name.
+
+Expiry by a store's own lifecycle rules.
+"""
 
 from __future__ import annotations
 
@@ -7,9 +10,12 @@ from importlib import import_module
 from typing import NamedTuple
 
 from bao_backup.core.policies.bundle import PolicyBundle, PolicyStep
-from bao_backup.core.policies.expiry import Expiry
 from bao_backup.core.policies.request import PolicyRequest
 from bao_backup.core.storage.providers import Provider
+from bao_backup.core.values import Value
+
+#: The file with the rules.
+JSON = "lifecycle.json"
 
 
 class StorePolicies(NamedTuple):
@@ -25,3 +31,13 @@ def load_policies(provider: Provider) -> StorePolicies:
     """Load the provider's module in this package."""
     policies: StorePolicies = import_module(f"{__package__}.{provider}").POLICIES
     return policies
+
+
+class Expiry(Value, frozen=True, kw_only=True):
+    """Objects with this key prefix expire after this number of days."""
+
+    id: str
+    prefix: str
+    days: int
+    #: Only objects with `EXPIRY_TAG`, so that pinned backups stay.
+    tagged: bool = False

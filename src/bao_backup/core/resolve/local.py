@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.resolve.run import (
     files_on_this_machine,

@@ -11,15 +11,15 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.catalog.scrub import ScrubPolicy
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.verify.scrub import ScrubPolicy
 
 #: The rules that drop backups, each unset. They only make sense together, so one option replaces them all.
 _NO_RULES: Mapping[str, Any] = {

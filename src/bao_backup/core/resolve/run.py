@@ -9,14 +9,13 @@ import re
 
 from msgspec.structs import asdict, replace
 
-from bao_backup.core.catalog.scrub import ReadingGoal
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.connection import CaSecret, ConnectionSpec
-from bao_backup.core.documents.secondary import COPY, PRIMARY
+from bao_backup.core.documents.maintenance import DrillServer
+from bao_backup.core.documents.secondary_targets import COPY, PRIMARY
 from bao_backup.core.documents.signing import SIGNING_KEY
-from bao_backup.core.documents.upkeep import DrillServer
 from bao_backup.core.errors.configuration import DocumentError, Problem
 from bao_backup.core.restore.settings import BackupLocation
 from bao_backup.core.run.settings import (
@@ -32,6 +31,7 @@ from bao_backup.core.server.auth_methods import AuthMethod, Proof
 from bao_backup.core.server.connection import CERTIFICATE_KEY, PRIVATE_KEY
 from bao_backup.core.storage.settings import CredentialFiles
 from bao_backup.core.values import Value
+from bao_backup.core.verify.scrub import ReadingGoal
 
 #: The port of servers in a cluster that an operator manages.
 OPENBAO_PORT = 8200

@@ -11,9 +11,9 @@ from bao_backup.core.errors.restore import (
     RestoreUnknownError,
 )
 from bao_backup.core.restore.compatibility import CONFIGURE_SEAL
-from bao_backup.core.restore.evidence import Evidence
-from bao_backup.core.restore.health import HealthSample, Submitted
+from bao_backup.core.restore.data_origin import Evidence
 from bao_backup.core.restore.preconditions import MARKER_PATH
+from bao_backup.core.restore.settling import HealthSample, Submitted
 from bao_backup.core.restore.standbys import BEFORE_OTHERS_JOIN, headline, restart_steps
 from bao_backup.core.server.nodes import NodeState, StaleStandbys
 from bao_backup.core.snapshot.contents import Inventory

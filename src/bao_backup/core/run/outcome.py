@@ -5,9 +5,9 @@ from __future__ import annotations
 from enum import StrEnum
 
 from bao_backup.core.catalog.backups import KeysProof, Trigger, VerifyLevel
-from bao_backup.core.catalog.holdings import Holdings
-from bao_backup.core.schedule.expiry import Expiry
+from bao_backup.core.schedule.credential_expiry import Expiry
 from bao_backup.core.server.nodes import StaleStandbys, Standby
+from bao_backup.core.targets.emptied import Holdings
 from bao_backup.core.values import Moment, Value
 
 #: The start of a "warning" that only says what a check does not cover. Nobody is alerted by it.

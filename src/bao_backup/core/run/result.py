@@ -12,8 +12,8 @@ from bao_backup.core.bounds import decode_json
 from bao_backup.core.catalog.backups import KeysProof, Trigger
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError, printable
+from bao_backup.core.errors.rewording import for_cluster_document
 from bao_backup.core.errors.server import LeaderError, LoginError, SnapshotError
-from bao_backup.core.errors.terms import for_cluster_document
 from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED, Outcome, Result, RetentionOutcome
 from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.storage.settings import MAX_KEY_BYTES

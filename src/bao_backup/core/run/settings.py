@@ -1,29 +1,42 @@
-"""The settings of one run. `environment` passes them to an executor."""
+"""The settings of one run. `environment` passes them to an executor.
+
+Passes the settings of a run to its executor: one JSON document in the variable `BACKUP_CONFIG`.
+
+`CLUSTER_NAMESPACE`, `CLUSTER_NAME` and `BACKUP_KEY` are also set, for people who read the Job. None of these
+variables holds a secret: they only name the files with secrets.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 
 import msgspec
+from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger, VerifyLevel
 from bao_backup.core.catalog.names import check_digits, cluster_prefix
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
-from bao_backup.core.catalog.scrub import ReadingGoal
 from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.documents.maintenance import RestoreTestSpec
 from bao_backup.core.documents.signing import TrustedKey
 from bao_backup.core.documents.target import Target
-from bao_backup.core.documents.upkeep import RestoreTestSpec
 from bao_backup.core.restore.settings import BackupLocation
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
 from bao_backup.core.storage.settings import DEAD_AFTER, CredentialFiles
 from bao_backup.core.values import Value
+from bao_backup.core.verify.scrub import ReadingGoal
+from bao_backup.core.wire_format import decode_settings, encode_settings
 
 DEFAULT_JWT_FILE = "/var/run/secrets/tokens/openbao-token"
 DEFAULT_TOKEN_FOLDER = "/etc/bao/backup/token"  # noqa: S105 - a path
 DEFAULT_CA_FILE = "/etc/bao/tls/ca.crt"
 #: Four hours, as `spec.backup.activeDeadlineSeconds`; the run's own deadline is a minute before.
 DEFAULT_DEADLINE = 4 * 3600 - 60
+
+VARIABLE = "BACKUP_CONFIG"
+#: An older executor refuses unknown settings. It must still take the backup when the primary target fails.
+_FALLBACK = "BACKUP_FALLBACK"
 
 
 class DrillSettings(RestoreTestSpec, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -105,3 +118,31 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     def prefix(self) -> str:
         """The folder of this cluster's backups in the store."""
         return cluster_prefix(self.target.path_prefix, self.namespace, self.name)
+
+
+def to_environment(settings: RunSettings) -> dict[str, str]:
+    """The environment variables that pass these settings to an executor."""
+    apart = {_FALLBACK: settings.fallback} if settings.fallback and settings.key else {}
+    return {
+        **apart,
+        "CLUSTER_NAMESPACE": settings.namespace,
+        "CLUSTER_NAME": settings.name,
+        "BACKUP_KEY": settings.key,
+        VARIABLE: encode_settings(replace(settings, fallback="") if apart else settings),
+    }
+
+
+def from_environment(environment: Mapping[str, str]) -> RunSettings:
+    """Read the settings of one run: those of `to_environment`, or of the existing operator's Job.
+
+    Raises:
+        ConfigurationError: settings are missing, wrong, or in the format of another release.
+    """
+    text = environment.get(VARIABLE, "").strip()
+    if text:
+        settings = decode_settings(VARIABLE, text, RunSettings)
+        return replace(settings, fallback=settings.fallback or environment.get(_FALLBACK, ""))
+    # Most runs do not need this module, so load it only here.
+    from bao_backup.core.run.operator_job import settings_of_operator  # noqa: PLC0415
+
+    return settings_of_operator(environment)

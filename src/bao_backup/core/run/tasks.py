@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import Task
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary import PRIMARY
-from bao_backup.core.documents.upkeep import RestoreTestSpec, ScrubSpec
+from bao_backup.core.documents.maintenance import RestoreTestSpec, ScrubSpec
+from bao_backup.core.documents.secondary_targets import PRIMARY
 
 #: How long a check may take, and how long it waits for a leader: a new cluster may not be initialised yet.
 CHECK_SECONDS = 600

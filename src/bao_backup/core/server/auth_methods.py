@@ -1,12 +1,20 @@
 """The methods of logging in to a server: one record for each.
 
 Code that depends on a method reads its record. `adapters/openbao/login.py` has the requests.
+
+Facts about the token of a login, as the server reports them.
 """
 
 from __future__ import annotations
 
 from enum import Enum, StrEnum, auto
 from typing import NamedTuple
+
+from bao_backup.core.values import Value
+
+#: A configured token that may not look itself up, and the remedy.
+END_UNKNOWN = "the token is not allowed to look up its own expiry, so it would expire without a warning"
+ALLOW_LOOKUP = 'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
 
 
 class Proof(Enum):
@@ -109,3 +117,16 @@ def methods_by(proof: Proof) -> tuple[AuthMethod, ...]:
 def methods_with(field: str) -> tuple[AuthMethod, ...]:
     """The methods that need or take this field of `spec.backup.auth`."""
     return tuple(method for method in AuthMethod if field in method.facts.needs + method.facts.takes)
+
+
+class LoginFacts(Value, frozen=True, kw_only=True):
+    """Facts about the token of a login."""
+
+    #: False: the server does not know the token. None: unknown, since the token may not ask.
+    known: bool | None = None
+    #: The remaining uses of the token. None: unlimited or unknown.
+    uses_left: int | None = None
+    #: The remaining lifetime in seconds. None: unlimited or unknown.
+    seconds_left: int | None = None
+    #: Whether it is periodic: valid as long as it is renewed in time.
+    periodic: bool = False

@@ -1,4 +1,7 @@
-"""The addresses of servers."""
+"""The addresses of servers.
+
+How long to wait when a rate limit refuses a request.
+"""
 
 from __future__ import annotations
 
@@ -29,6 +32,12 @@ CERTIFICATE_KEY = "tls.crt"
 PRIVATE_KEY = "tls.key"
 #: How long the path of a Unix socket may be on Linux, in bytes.
 _SOCKET_PATH_LIMIT = 107
+
+#: The time that one request may wait in all, in seconds. It outlasts a quota with an interval of a minute.
+LONGEST_WAIT = 90.0
+#: The same after a refusal that may also mean that a proxy has no server.
+BRIEF_WAIT = 4.0
+_SHORTEST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0
 
 
 class Endpoint(Value, frozen=True, kw_only=True):
@@ -131,3 +140,15 @@ def _parse_socket(doing: str, address: str) -> Endpoint:
         why = f"a socket path can have at most {_SOCKET_PATH_LIMIT} bytes"
         raise ConfigurationError(doing, why, hint="configure the server to listen on a shorter path")
     return Endpoint(address=address, host="localhost", port=_DEFAULT_PORTS["http"], tls=False, socket=path)
+
+
+def pause_after_refusal(waited: float, retry_after: float, longest: float = LONGEST_WAIT) -> float | None:
+    """Seconds until the next attempt. None: give up.
+
+    Args:
+        waited: the sum of the earlier pauses of this request.
+        retry_after: what the server asks for; 0 if it names no time.
+        longest: the limit of that sum.
+    """
+    pause = retry_after or min(max(waited, _SHORTEST_PAUSE), _LONGEST_PAUSE)
+    return pause if waited + pause <= longest else None

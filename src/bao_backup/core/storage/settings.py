@@ -2,12 +2,15 @@
 
 Sources: the keys of the credentials Secret, as the existing OpenBao operator defines them, and the
 environment variables of the clouds' own tools.
+
+Options of a target beyond storing bytes.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from enum import StrEnum
 
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.providers import Provider
@@ -34,6 +37,10 @@ CREDENTIAL_NAMES: Mapping[str, tuple[str, ...]] = {
 }
 #: All accepted names.
 KNOWN_CREDENTIALS = frozenset(name for names in CREDENTIAL_NAMES.values() for name in names)
+
+#: The minimum bandwidth, in bytes per second. With less, the largest part would take more than a day, and the
+#: upload would count as abandoned.
+LEAST_BANDWIDTH = 64 * 1024
 
 
 class CredentialFiles(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
@@ -117,3 +124,14 @@ def _fault_of(key: str) -> str:
         if len(segment.encode()) > MAX_SEGMENT_BYTES:
             return f"a segment of the key is longer than {MAX_SEGMENT_BYTES} bytes"
     return ""
+
+
+class LockMode(StrEnum):
+    """The mode of an object lock, in S3's terms.
+
+    GOVERNANCE, in other clouds `Unlocked`: people with a special right can end the lock early.
+    COMPLIANCE is their `Locked`: nobody can end it early, and it can only be extended.
+    """
+
+    GOVERNANCE = "GOVERNANCE"
+    COMPLIANCE = "COMPLIANCE"

@@ -6,7 +6,7 @@ import os
 import re
 from pathlib import Path
 
-from bao_backup.core.barrier.key_texts import decode_key_text
+from bao_backup.core.barrier.key_encoding import decode_key_text
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.user_input import read_bytes, unreadable
 

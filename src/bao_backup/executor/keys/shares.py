@@ -7,11 +7,11 @@ from contextlib import suppress
 from pathlib import Path
 
 from bao_backup.adapters.keys.unseal_keys import list_shares, read_shares
+from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.barrier.aes_gcm import AesGcm
-from bao_backup.core.barrier.key_wrappings import wrapping_of_word
+from bao_backup.core.barrier.key_encoding import wrapping_of_word
 from bao_backup.core.barrier.seal_key import LocalSealKey
-from bao_backup.core.barrier.shares import find_seal_key
-from bao_backup.core.catalog.opened import KeyCheck
+from bao_backup.core.barrier.shamir import find_seal_key
 from bao_backup.core.errors.keys import KeysUnusableError
 from bao_backup.core.snapshot.contents import Seal
 from bao_backup.core.snapshot.seal_blob import SealBlob
@@ -19,9 +19,9 @@ from bao_backup.executor.keys.files import read_key_files
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.ports import SealKey
 from bao_backup.terminal.confirm import is_terminal
-from bao_backup.terminal.hidden import ask_hidden
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
+from bao_backup.terminal.secret_prompt import ask_hidden
 
 ASKED = "-"
 

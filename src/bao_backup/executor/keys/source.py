@@ -9,13 +9,18 @@ from pathlib import Path
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
 from bao_backup.adapters.system import keep_freed_memory, keep_memory_private
+from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.barrier.aes_gcm import AesGcm
-from bao_backup.core.barrier.key_texts import read_static_key
-from bao_backup.core.barrier.seal_key import AnySealKey, EnvelopeSealKey, LocalSealKey
+from bao_backup.core.barrier.key_encoding import read_static_key
+from bao_backup.core.barrier.seal_key import (
+    AnySealKey,
+    EnvelopeSealKey,
+    LocalSealKey,
+    check_confidential,
+    parse_transit_url,
+)
 from bao_backup.core.barrier.sealed import SealedBarrier
-from bao_backup.core.barrier.shares import check_whole_keys
-from bao_backup.core.barrier.transit import check_confidential, parse_transit_url
-from bao_backup.core.catalog.opened import KeyCheck
+from bao_backup.core.barrier.shamir import check_whole_keys
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import (
     KeysRefusedError,
@@ -26,8 +31,8 @@ from bao_backup.core.snapshot.contents import Seal
 from bao_backup.executor.keys.shares import GivenShares
 from bao_backup.flows.barrier.unseal import Unsealed, check_namespaces, unseal
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.reading import unless_damaged
-from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.verify.reader import unless_damaged
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import SealKey
 from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter

@@ -12,10 +12,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.check.report import CheckReport
 from bao_backup.core.check.report import result_of as result_of_report
-from bao_backup.core.check.storage import StoreExpectations
+from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.documents.auth import ServerAccess
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.restore.settings import BackupLocation
@@ -152,7 +152,7 @@ def result_of(done: Checked, started: datetime, finished: datetime) -> Result:
 
 
 def _try_isolation() -> None:
-    from bao_backup.adapters.drill.server import try_isolation
+    from bao_backup.adapters.drill.isolated_server import try_isolation
 
     try_isolation()
 

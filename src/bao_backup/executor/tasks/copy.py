@@ -11,34 +11,32 @@ from typing import NamedTuple
 import msgspec
 
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.copies import (
-    among_plain,
-    as_copies,
-    missing_copies,
-    offered_by_fallback,
-    wanted_copies,
-)
-from bao_backup.core.catalog.holdings import Holdings, holdings_of
 from bao_backup.core.catalog.listing import age_order, count_damaged
 from bao_backup.core.catalog.names import plain_key, short_name
-from bao_backup.core.catalog.retention import sparing
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED, Selection, encryption_stopped, newest_good
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.target_url import parse_target_url
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.restore.settings import BackupLocation
+from bao_backup.core.retention.plan import sparing
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.core.run.settings import RunSettings, SecondaryRules
 from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.core.targets.copies import (
+    among_plain,
+    as_copies,
+    missing_copies,
+    offered_by_fallback,
+    wanted_copies,
+)
+from bao_backup.core.targets.emptied import Holdings, holdings_of
 from bao_backup.core.text import count_in_words, size_in_words
-from bao_backup.executor.selected import OpenTarget, SelectedBackups
-from bao_backup.executor.tasks import prune
-from bao_backup.executor.tasks.copy_route import (
+from bao_backup.executor.targets.copy_route import (
     Role,
     Route,
     RouteOutcome,
@@ -46,14 +44,16 @@ from bao_backup.executor.tasks.copy_route import (
     describe_left_out,
     list_backups,
 )
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks import prune
 from bao_backup.executor.tasks.verdicts import result_of_verdicts
-from bao_backup.flows.backup.first_run import missing
-from bao_backup.flows.catalog.copy import is_same_place
-from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
-from bao_backup.flows.catalog.sharing import describe_sharing
-from bao_backup.flows.catalog.verify import VerifiedBackup
+from bao_backup.flows.backup.write_probe import missing
+from bao_backup.flows.catalog.unmanaged import describe_sharing
+from bao_backup.flows.retention.holds import describe_fork, describe_loss
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.impatient import open_impatiently
+from bao_backup.flows.targets.copy import is_same_place
+from bao_backup.flows.transfer.fail_fast import open_impatiently
+from bao_backup.flows.verify.verify import VerifiedBackup
 from bao_backup.wiring import store_of_location
 
 

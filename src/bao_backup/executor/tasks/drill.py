@@ -14,21 +14,21 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from bao_backup.adapters.keys.aes_gcm import load_aes_gcm
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.barrier.reseal import ShamirSeal, ShareScheme
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.result import DrillResult
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.drill import DrillFailedError
 from bao_backup.core.run.outcome import Outcome, Result
+from bao_backup.executor.attestations import attest_beside
 from bao_backup.executor.keys.source import KeySource
-from bao_backup.executor.selected import SelectedBackups
-from bao_backup.executor.statements import attest_beside
-from bao_backup.flows.catalog.damage import record_damage
-from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.drill.copy import DrillKeys, temporary_files
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.flows.drill.resealed_copy import DrillKeys, temporary_files
 from bao_backup.flows.drill.run import Drill
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.damage import record_damage
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.terminal.progress import LogReporter
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.wiring import open_drill_server

@@ -8,15 +8,15 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.retention import Plan, depends_on_time
-from bao_backup.core.catalog.retention_policy import RetentionPolicy
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.retention.plan import Plan, depends_on_time
+from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.run.outcome import Outcome, Result, RetentionOutcome
 from bao_backup.core.run.result import failed
-from bao_backup.executor.selected import SelectedBackups
-from bao_backup.flows.backup.prune import carry_out
-from bao_backup.flows.backup.retention import JustifiedPlan, check_store_clock, justified_plan
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.flows.retention.plan import JustifiedPlan, check_store_clock, justified_plan
+from bao_backup.flows.retention.prune import carry_out
 from bao_backup.flows.run_context import RunContext
 
 

@@ -7,16 +7,16 @@ from datetime import datetime
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.scrub import NOTHING_READ, ReadingGoal, ScrubPlan, ScrubPolicy, plan_scrub
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.text import count_in_words, size_in_words
-from bao_backup.executor.selected import SelectedBackups
+from bao_backup.core.verify.scrub import NOTHING_READ, ReadingGoal, ScrubPlan, ScrubPolicy, plan_scrub
+from bao_backup.executor.targets.selected import SelectedBackups
 from bao_backup.executor.tasks.verdicts import count_recorded_damage, result_of_verdicts
-from bao_backup.flows.catalog.last_checks import last_verification
-from bao_backup.flows.catalog.scrub import ScrubOutcome, scrub, trusted_readings
-from bao_backup.flows.catalog.verify import VerifyFlow, VerifyVerdict
+from bao_backup.flows.attestations.last_checks import last_verification
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.scrub import ScrubOutcome, scrub, trusted_readings
+from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
 
 
 @dataclass(frozen=True)

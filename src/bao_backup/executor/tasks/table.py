@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bao_backup.executor.tasks import check, copy, drill, prune, scrub, verify
-from bao_backup.executor.tasks.frame import TaskKind
+from bao_backup.executor.tasks.runner import TaskKind
 
 CHECK = TaskKind("check", check.plan, check.execute, check.result_of)
 SCRUB = TaskKind("scrub", scrub.plan, scrub.execute, scrub.result_of)

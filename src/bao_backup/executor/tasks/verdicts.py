@@ -6,13 +6,13 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 
 from bao_backup.core.catalog.listing import catalogue, count_damaged
-from bao_backup.core.catalog.others import is_backup_key
+from bao_backup.core.catalog.unmanaged import is_backup_key
 from bao_backup.core.errors.base import InterruptedRunError
 from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
 from bao_backup.core.run.outcome import Outcome, Result
-from bao_backup.executor.selected import SelectedBackups
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 
 
 def collect_verdicts(

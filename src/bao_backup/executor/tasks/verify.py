@@ -1,23 +1,32 @@
-"""The task `verify`: reads the backups that a person chose, and verifies them."""
+"""The task `verify`: reads the backups that a person chose, and verifies them.
+
+The task `verify` for a file on this machine. It has no receipt, and nothing is written.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
+from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.adapters.snapshot_file import SnapshotFile
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import failed
 from bao_backup.core.text import count_in_words
-from bao_backup.executor.selected import SelectedBackups
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.executor.tasks.runner import TaskKind
 from bao_backup.executor.tasks.verdicts import collect_verdicts, count_recorded_damage, result_of_verdicts
-from bao_backup.flows.catalog.scrub import still_damaged
-from bao_backup.flows.catalog.verify import VerifiedBackup, VerifyFlow
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import needs_identity
+from bao_backup.flows.verify.reader import read_contents
+from bao_backup.flows.verify.scrub import still_damaged
+from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVerdict, failed_verdict
 
 
 class VerifyRequest(NamedTuple):
@@ -79,3 +88,41 @@ def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
     if done.error is not None and result.succeeded:
         return failed(done.error, started=started, finished=finished, warnings=result.warnings)
     return replace(result, stored=done.stored, damaged=done.recorded_damage)
+
+
+class FileRequest(NamedTuple):
+    """A snapshot file, and the identities that decrypt it if it is encrypted."""
+
+    path: Path
+    identities: tuple[object, ...] = ()
+
+
+def _plan(request: FileRequest, context: RunContext) -> SnapshotSource:
+    file = SnapshotFile(request.path)
+    return SnapshotSource(file, file.head(str(request.path)), context._replace(identities=request.identities))
+
+
+def _execute(request: FileRequest, source: SnapshotSource, _context: RunContext) -> Verified:
+    try:
+        contents = read_contents(source)
+        verdict = VerifiedBackup(
+            key=source.name,
+            verdict=VerifyVerdict.PROVEN,
+            size=contents.size,
+            sha256=contents.sha256,
+            message="its own checksums match; a file is not compared with a receipt",
+            decrypted=needs_identity(source.store, source.stored.key, request.identities) or None,
+        )
+    except InterruptedRunError:
+        raise
+    except BaoBackupError as error:
+        verdict = failed_verdict(source.name, error)
+    return Verified([verdict], None, passed_over=(), stored=0, recorded_damage=None)
+
+
+def _result_of(done: Verified, started: datetime, finished: datetime) -> Result:
+    """The remark on a good file is in its verdict, and is no warning."""
+    return replace(result_of(done, started, finished), warnings=())
+
+
+VERIFY_FILE = TaskKind("verify the file", _plan, _execute, _result_of)

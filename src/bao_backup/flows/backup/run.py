@@ -13,7 +13,7 @@ from math import inf
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.attestation import SigningKey
+from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.names import stored_key
 from bao_backup.core.catalog.receipt import Receipt, stored_as
 from bao_backup.core.errors.base import BaoBackupError, InternalError
@@ -35,12 +35,11 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Value
 from bao_backup.flows.backup.stored_backup import BackupObject, confirm_listed
-from bao_backup.flows.catalog.inventory_watch import InventoryWatch
-from bao_backup.flows.catalog.long_wait import announcing_wait
-from bao_backup.flows.early_end import explain_early_end
-from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
+from bao_backup.flows.leader import LeaderRetryPolicy, explain_early_end, wait_for_leader
+from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.digest import BackgroundDigest
+from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.transfer.handoff import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import ABORT_GRACE, Limit, Proven, limited
 from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Bao, Detail, Store

@@ -12,7 +12,7 @@ from datetime import datetime
 from msgspec.structs import replace
 
 from bao_backup import __version__
-from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
+from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import parse_key, receipt_key
@@ -30,13 +30,13 @@ from bao_backup.core.server.freshness import LeaderCheck
 from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.storage.objects import Stored
-from bao_backup.flows.backup.first_run import try_receipt
+from bao_backup.flows.attestations.signatures import sign_receipt
+from bao_backup.flows.attestations.statements import record_fallback, record_reading
+from bao_backup.flows.backup.write_probe import try_receipt
 from bao_backup.flows.cancellation import Cancellation
-from bao_backup.flows.catalog.attestations import record_fallback, record_reading
-from bao_backup.flows.catalog.inventory_watch import InventoryWatch
-from bao_backup.flows.catalog.read import compare, read_back, read_receipt, read_whole
-from bao_backup.flows.catalog.signatures import sign_receipt
+from bao_backup.flows.retention.continuity import InventoryWatch
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import compare, read_back, read_receipt, read_whole
 from bao_backup.ports import Store
 
 #: Attempts to replace a receipt that other starts of the run change at the same time.

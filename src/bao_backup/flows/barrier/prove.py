@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import hashlib
 
+from bao_backup.core.attestations.opened import OpenedRecords
 from bao_backup.core.barrier.proof import RecordOpener
-from bao_backup.core.catalog.opened import OpenedRecords
 from bao_backup.core.errors.keys import ArchiveForgedError, KeysUnusableError, RecordsUnreadableError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import ArchiveError
@@ -16,8 +16,8 @@ from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Value
 from bao_backup.flows.barrier.entries import SnapshotReading
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.catalog.damage import clear_damage, record_damage
-from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.verify.damage import clear_damage, record_damage
+from bao_backup.flows.verify.source import SnapshotSource
 
 
 class ProvenBackup(Value, frozen=True, kw_only=True, omit_defaults=False):

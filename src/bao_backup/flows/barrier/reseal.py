@@ -12,11 +12,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from bao_backup import __version__
+from bao_backup.core.attestations.opened import OpenedRecords
+from bao_backup.core.attestations.predicates import ResealedBackup
+from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.barrier.reseal import ShamirSeal, with_replaced
 from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT
-from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import VerifyLevel
-from bao_backup.core.catalog.evidence import ResealedBackup
 from bao_backup.core.catalog.names import (
     BREAK_GLASS_KIND,
     BackupName,
@@ -26,7 +27,6 @@ from bao_backup.core.catalog.names import (
     receipt_key,
     stored_key,
 )
-from bao_backup.core.catalog.opened import OpenedRecords
 from bao_backup.core.catalog.receipt import (
     Receipt,
     Verification,
@@ -46,16 +46,16 @@ from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.snapshot.writer import build_archive
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
+from bao_backup.flows.attestations.statements import attest
 from bao_backup.flows.barrier.entries import SnapshotReading
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.flows.barrier.unseal import Unsealed
-from bao_backup.flows.catalog.attestations import attest
-from bao_backup.flows.catalog.read import read_back
-from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.catalog.stored_encryption import proven_recipients, seems_encrypted
+from bao_backup.flows.storage.read import read_back
+from bao_backup.flows.targets.recipients import proven_recipients, seems_encrypted
 from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.flows.transfer.pipeline import Proven
 from bao_backup.flows.transfer.writer import SnapshotWriter
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import Store
 
 #: Encrypted values cannot be compressed. Since OpenBao 2.6, servers do not compress snapshots either.

@@ -8,17 +8,16 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from bao_backup.core.attestations.opened import KeyCheck
 from bao_backup.core.barrier.aes_gcm import AesGcm
 from bao_backup.core.barrier.keyring import KEYRING_PATH, Keyring, Keyrings
 from bao_backup.core.barrier.mounts import MountCollector
 from bao_backup.core.barrier.sealed import BarrierCollector, SealedBarrier, check_supported, open_barrier
-from bao_backup.core.catalog.opened import KeyCheck
 from bao_backup.core.errors.keys import KeysRefusedError, RecordsUnreadableError, SecretNotInBackupError
 from bao_backup.core.snapshot.inventory import SEAL_BLOB_KEY, SEAL_KEY
-from bao_backup.flows.barrier.damage import confirm_damage
-from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, read_until
-from bao_backup.flows.catalog.reading import unless_damaged
-from bao_backup.flows.catalog.source import SnapshotSource
+from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, confirm_damage, read_until
+from bao_backup.flows.verify.reader import unless_damaged
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import SealKey
 
 #: Returns the key for a seal, or None if it has none that fits. It may ask people, who must know the seal.

@@ -1,27 +1,23 @@
-"""Finds one backup by its key, by a part of the key, or as "latest", "oldest" or "random"."""
+"""Finds one backup by its key, by a part of the key, or as "latest", "oldest" or "random".
+
+Looks for backups in the folders around the one that was asked for, so that an error can name them.
+"""
 
 from __future__ import annotations
 
 import random
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime
+from itertools import islice
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.listing import catalogue
-from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted, plain_key, stored_key
-from bao_backup.core.catalog.others import is_backup_key, possible_keys
-from bao_backup.core.catalog.receipt import Receipt
-from bao_backup.core.catalog.selection import (
-    candidates,
-    describe_moved,
-    describe_newer,
-    good_backups,
-)
-from bao_backup.core.catalog.spellings import (
+from bao_backup.core.catalog.name_matching import (
     backup_path,
     describe_candidates,
     find_backups,
@@ -29,21 +25,38 @@ from bao_backup.core.catalog.spellings import (
     key_in,
     similar_backups,
 )
+from bao_backup.core.catalog.names import BACKUP_SUFFIXES, is_encrypted, plain_key, stored_key
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.selection import (
+    candidates,
+    describe_moved,
+    describe_newer,
+    good_backups,
+)
+from bao_backup.core.catalog.unmanaged import is_backup_key, possible_keys
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError, StorageDeniedError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageError,
+)
 from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.text import count_in_words
-from bao_backup.flows.catalog.folders import describe_nearby
-from bao_backup.flows.catalog.fork_sides import find_fork
-from bao_backup.flows.catalog.fuller_backup import describe_fuller
-from bao_backup.flows.catalog.read import Readable, read_receipt
-from bao_backup.flows.catalog.signatures import signer_of
+from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.catalog.latest_checks import describe_fuller, find_fork
+from bao_backup.flows.storage.read import Readable, read_receipt
 from bao_backup.ports import Reporter
 
 LATEST, OLDEST, RANDOM = "latest", "oldest", "random"
 _IF_MOVED = "if the backup was moved here, use its key in this folder: {}"
+
+#: How many objects are listed. A shared bucket may hold millions.
+_MAX_OBJECTS = 2000
+#: How many folders a message names.
+_MAX_NAMED = 5
 
 
 def find_backup(
@@ -54,7 +67,7 @@ def find_backup(
     trusted: Sequence[PublicKey],
     reporter: Reporter,
 ) -> StoredBackup:
-    """Find the backup that `key` names, as `core.catalog.spellings.find_backups` does.
+    """Find the backup that `key` names, as `core.catalog.name_matching.find_backups` does.
 
     "latest", "oldest" and "random" find one of the good backups.
 
@@ -317,3 +330,31 @@ def _first_trusted(
         else:
             return (backup,)
     return ()
+
+
+def backups_by_folder(store: Readable, below: str) -> dict[str, tuple[StoredBackup, ...]]:
+    """Folder -> its backups, from the start of one LIST. A failed LIST gives what it had found."""
+    objects: dict[str, list[Stored]] = defaultdict(list)
+    with suppress(StorageError):  # least-privilege credentials list only their own folder
+        for stored in islice(store.list(below), _MAX_OBJECTS):
+            if backup_path(stored.key):
+                objects[stored.key.rpartition("/")[0]].append(stored)
+    return {folder: found for folder, inside in objects.items() if (found := catalogue(inside, folder))}
+
+
+def describe_nearby(store: Readable, prefix: str, name: str = "") -> str:
+    """Name the other folders that have the backup `name`, or without a name any backup. May be empty."""
+    path_prefix = "/".join(prefix.split("/")[:-2])
+    folders = [
+        folder
+        for folder, backups in sorted(backups_by_folder(store, path_prefix).items())
+        if folder != prefix and (not name or find_backups(backups, name))
+    ]
+    if not folders:
+        return ""
+    locations = [f"{store.location}/{folder}".removesuffix("/") for folder in folders]
+    more = f" and {len(locations) - _MAX_NAMED} more" if len(locations) > _MAX_NAMED else ""
+    what = "a backup of this name is" if name else "there are backups"
+    if folders == [path_prefix]:
+        return f"{what} directly in {locations[0]}: remove NAMESPACE/NAME from the end of the target's path"
+    return f"{what} in {', '.join(locations[:_MAX_NAMED])}{more}: select that cluster and target"

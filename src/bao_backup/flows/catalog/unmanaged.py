@@ -1,18 +1,22 @@
-"""Finds the backups that a changed document left behind in other folders, or made unusable in its own."""
+"""Finds the backups that a changed document left behind in other folders, or made unusable in its own.
+
+Finds out whether two clusters, or two managers of one cluster, have their backups in one folder.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import islice
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import StoredBackup, Trigger
 from bao_backup.core.catalog.listing import ClusterBackups, catalogue_of_all
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import good_backups
 from bao_backup.core.catalog.unmanaged import Misfit, Unmanaged, left_behind, misfits
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import (
     ObjectArchivedError,
     ObjectNotFoundError,
@@ -21,9 +25,8 @@ from bao_backup.core.errors.storage import (
     StorageKeyError,
 )
 from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
-from bao_backup.flows.catalog.concurrent import concurrently
-from bao_backup.flows.catalog.read import Readable, read_receipt
-from bao_backup.flows.catalog.signatures import signer_of
+from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.storage.read import Readable, concurrently, read_receipt
 
 #: A shared bucket may hold millions of objects. So many are listed, and so many other folders are looked at.
 _OBJECTS, _FOLDERS = 20_000, 50
@@ -126,3 +129,27 @@ def _other_folders(store: Readable, prefix: str) -> list[ClusterBackups]:
             for each in catalogue_of_all(islice(store.list(above), _OBJECTS), above):
                 found.setdefault(each.backups[0].key.rpartition("/")[0], each)
     return [each for folder, each in found.items() if folder != prefix]
+
+
+def describe_sharing(store: Readable, backups: Iterable[StoredBackup]) -> str:
+    """What to do if these backups are of two clusters, or of two managers; empty otherwise.
+
+    Backups whose receipts cannot be read are left out. One slot with two backups shows nothing: a manager
+    that never heard how a run ended starts another one.
+    """
+    receipts = []
+    for backup in backups:
+        with suppress(BaoBackupError):
+            receipts.append(read_receipt(store, backup.key))
+    # A safety backup holds whatever a restore overwrote, such as the empty server of a recovery.
+    ids = {each.cluster.id for each in receipts if each.trigger is not Trigger.PRE_RESTORE} - {""}
+    if len(ids) > 1:
+        names = " and ".join(sorted(ids))
+        return f"the clusters {names} share this folder: give each its own name or pathPrefix"
+    slots = Counter(receipt.slot for receipt in receipts if receipt.trigger is Trigger.SCHEDULED)
+    if sum(count > 1 for count in slots.values()) > 1:
+        return (
+            "two managers are backing up this cluster (slots have two backups each): stop one, because "
+            "retention counts both"
+        )
+    return ""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.names import is_encrypted
 from bao_backup.core.check.identities import drill_without_identity
 from bao_backup.core.check.report import (
@@ -19,19 +19,18 @@ from bao_backup.core.check.report import (
     warned,
     with_expiries,
 )
-from bao_backup.core.check.storage import StoreExpectations
+from bao_backup.core.check.storage_checks import StoreExpectations
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.schedule.credential_expiry import Expiry, earliest_first
 from bao_backup.core.schedule.cron import Schedule
-from bao_backup.core.schedule.expiry import Expiry, earliest_first
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.unmanaged import find_unmanaged
-from bao_backup.flows.check.encryption import judge_recipients
-from bao_backup.flows.check.identities import try_drill_identities, try_identities
+from bao_backup.flows.check.encryption_checks import judge_recipients, try_drill_identities, try_identities
 from bao_backup.flows.check.lines import CheckLines
-from bao_backup.flows.check.server import ServerCheck
-from bao_backup.flows.check.storage import StoreCheck
+from bao_backup.flows.check.server_checks import ServerCheck
+from bao_backup.flows.check.storage_checks import StoreCheck
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao, Store
 

@@ -10,8 +10,8 @@ from typing import IO, TypeVar
 from msgspec.structs import replace
 
 from bao_backup import __version__
-from bao_backup.core.catalog.evidence import DrilledBackup
-from bao_backup.core.documents.upkeep import Canary
+from bao_backup.core.attestations.predicates import DrilledBackup
+from bao_backup.core.documents.maintenance import Canary
 from bao_backup.core.drill.canary import LocatedCanary
 from bao_backup.core.drill.result import READ_STEP, DrillLevel, DrillResult, DrillStep, step_label
 from bao_backup.core.drill.server_choice import Release, is_peer, release_of
@@ -21,12 +21,12 @@ from bao_backup.core.errors.keys import SecretNotInBackupError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.text import count_in_words
-from bao_backup.flows.barrier.secrets import find_mount
-from bao_backup.flows.catalog.damage import clear_damage
-from bao_backup.flows.catalog.reading import read_chunks, read_contents
-from bao_backup.flows.catalog.source import SnapshotSource
-from bao_backup.flows.drill.copy import DrillKeys, SnapshotCopy, prepare_copy, temporary_files
-from bao_backup.flows.drill.server import RestoredServer
+from bao_backup.flows.drill.resealed_copy import DrillKeys, SnapshotCopy, prepare_copy, temporary_files
+from bao_backup.flows.drill.scratch_server import RestoredServer
+from bao_backup.flows.secrets.get import find_mount
+from bao_backup.flows.verify.damage import clear_damage
+from bao_backup.flows.verify.reader import read_chunks, read_contents
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 
 T = TypeVar("T")

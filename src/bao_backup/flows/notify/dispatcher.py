@@ -13,16 +13,29 @@ from uuid import NAMESPACE_URL, uuid4, uuid5
 from msgspec.structs import replace
 
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.health.backups import awaits_retry
-from bao_backup.core.health.evidence import absence_of
+from bao_backup.core.health.cluster import awaits_retry
 from bao_backup.core.health.finding import TOLD_ONCE, Code, Finding, Severity, found, worst_first
-from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
-from bao_backup.core.health.roster import Roster, follow, removals
-from bao_backup.core.health.warnings import run_warning
-from bao_backup.core.notify.ledger import ENDINGS, Key, Open, delivered, message_of, notice_of, observe, owed
+from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet, Roster, follow, removals
+from bao_backup.core.health.resolution import absence_of
+from bao_backup.core.health.run_warnings import run_warning
+from bao_backup.core.notify.ledger import (
+    ENDINGS,
+    Key,
+    Open,
+    Sent,
+    delivered,
+    follow_outages,
+    is_due,
+    message_of,
+    notice_of,
+    observe,
+    outage_finding,
+    owed,
+    retry_after,
+    undeliverable,
+    with_sent,
+)
 from bao_backup.core.notify.message import Kind, Message, Notice, State
-from bao_backup.core.notify.outages import follow_outages, outage_finding, undeliverable
-from bao_backup.core.notify.pacing import Sent, is_due, retry_after, with_sent
 from bao_backup.core.notify.receivers import receivers_for, unknown_receivers
 from bao_backup.core.notify.summary import period_start, summary_of
 from bao_backup.flows.notify.saved_ledger import SavedLedger

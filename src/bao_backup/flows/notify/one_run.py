@@ -11,26 +11,29 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.holdings import is_primary_emptied
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.health.backups import loss_findings
+from bao_backup.core.health.cluster import loss_findings
 from bao_backup.core.health.finding import Code, CompleteCommands, as_written, with_commands
 from bao_backup.core.notify.ledger import (
     ENDINGS,
+    UNDELIVERABLE_AFTER,
     Entry,
     JobNotes,
     Key,
     Open,
     delivered,
+    follow_outages,
     message_of,
     notice_of,
     observe,
+    outage_finding,
     owed,
+    undeliverable,
 )
 from bao_backup.core.notify.message import Kind, Message, Notice, State
-from bao_backup.core.notify.outages import UNDELIVERABLE_AFTER, follow_outages, outage_finding, undeliverable
-from bao_backup.core.notify.run_evidence import absence_after, backup_disproves, notes_after
-from bao_backup.core.notify.runs import FAILURES, RunReport, run_findings
+from bao_backup.core.notify.run_findings import FAILURES, RunReport, run_findings
+from bao_backup.core.notify.run_resolution import absence_after, backup_disproves, notes_after
+from bao_backup.core.targets.emptied import is_primary_emptied
 from bao_backup.flows.notify.saved_ledger import SavedLedger
 from bao_backup.ports import Clock
 from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings

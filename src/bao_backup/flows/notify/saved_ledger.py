@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from bao_backup.core.errors.base import BaoBackupError
-from bao_backup.core.health.roster import Roster
+from bao_backup.core.health.fleet import Roster
 from bao_backup.core.notify.ledger import (
     JobNotes,
     Ledger,

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import cache
 
-from bao_backup.core.catalog.attestation import PublicKey
+from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND
 from bao_backup.core.errors.keys import IdentityError
@@ -17,7 +17,7 @@ from bao_backup.core.errors.server import LeaderError, LeaderLostError, LoginErr
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
 from bao_backup.core.restore.compatibility import is_from_other_servers
-from bao_backup.core.restore.neighbours import describe_likeness
+from bao_backup.core.restore.data_origin import describe_likeness
 from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.restore.standby_check import Freshness, NodeCheck, Undone
 from bao_backup.core.restore.standbys import (
@@ -30,14 +30,14 @@ from bao_backup.core.server.nodes import Leader, StaleStandbys
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 from bao_backup.core.values import Value
 from bao_backup.flows.catalog.find import complete_key
-from bao_backup.flows.catalog.read import Readable
-from bao_backup.flows.catalog.source import find_receipt
 from bao_backup.flows.restore.compare import StoredSnapshot, compare_stored, compare_with_server
 from bao_backup.flows.restore.neighbours import Neighbours, Rival, time_of
-from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
+from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import check_nodes, find_behind, find_every_node, read_membership
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable
+from bao_backup.flows.verify.source import find_receipt
 from bao_backup.ports import Bao, Store
 
 _GIVE_FORMER = (

@@ -19,10 +19,10 @@ from bao_backup.core.restore.init_outcome import InitStage, wrong_seal_key_error
 from bao_backup.core.restore.initialization import InitProposal
 from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState, Standby
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handover import ahead
+from bao_backup.flows.transfer.handoff import ahead
 from bao_backup.ports.new_servers import NewNode
 
 #: The longest time between two checks of a node, in seconds.

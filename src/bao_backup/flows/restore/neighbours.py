@@ -12,10 +12,10 @@ from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import VerificationError
-from bao_backup.core.restore.neighbours import MOST_NEIGHBOURS, Likeness, likeness, neighbours_of
+from bao_backup.core.restore.data_origin import MOST_NEIGHBOURS, Likeness, likeness, neighbours_of
 from bao_backup.core.snapshot.record_comparison import RecordComparison
-from bao_backup.flows.catalog.read import Readable, read_receipt
 from bao_backup.flows.restore.compare import StoredSnapshot
+from bao_backup.flows.storage.read import Readable, read_receipt
 
 
 class Rival(NamedTuple):

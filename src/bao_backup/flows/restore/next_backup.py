@@ -7,9 +7,9 @@ from datetime import datetime
 from typing import NamedTuple
 
 from bao_backup import __version__
-from bao_backup.core.catalog.attestation import AttestationKind, SigningKey
+from bao_backup.core.attestations.predicates import UndoneBackup
+from bao_backup.core.attestations.statement import AttestationKind, SigningKey
 from bao_backup.core.catalog.backups import StoredBackup
-from bao_backup.core.catalog.evidence import UndoneBackup
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.names import named_statements, short_name
 from bao_backup.core.catalog.receipt import Receipt
@@ -19,8 +19,8 @@ from bao_backup.core.restore.compatibility import is_from_other_servers
 from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.snapshot.inventory_change import AreaChange, lost_areas, lost_since, outermost
 from bao_backup.core.text import count_in_words
-from bao_backup.flows.catalog.attestations import attest
-from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.flows.attestations.statements import attest
+from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store
 
 

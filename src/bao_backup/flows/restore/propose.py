@@ -31,9 +31,9 @@ from bao_backup.core.restore.settings import RestoreSettings
 from bao_backup.core.server.nodes import Leader
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.flows.restore.compare import ServerKeys, read_server_keys
-from bao_backup.flows.restore.receiver import find_receiver
-from bao_backup.flows.restore.server import RestoreServer
+from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.restore.source import ProvenBackup
+from bao_backup.flows.restore.submit import find_receiver
 from bao_backup.ports import Bao
 
 

@@ -13,7 +13,7 @@ from typing import ClassVar, Self
 
 from msgspec.structs import replace
 
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreRefusedError, RestoreSealedError, RestoreUnknownError
@@ -38,20 +38,20 @@ from bao_backup.core.restore.standbys import (
 )
 from bao_backup.core.server.nodes import Leader, Node, StaleStandbys
 from bao_backup.core.snapshot.blocks import BLOCK
-from bao_backup.flows.catalog.advice import Advice
-from bao_backup.flows.catalog.read import Readable
-from bao_backup.flows.catalog.stand_ins import Copies
+from bao_backup.flows.catalog.hints import Advice
 from bao_backup.flows.restore.compare import StoredSnapshot
-from bao_backup.flows.restore.evidence import EvidenceGatherer
+from bao_backup.flows.restore.data_origin import EvidenceGatherer
 from bao_backup.flows.restore.neighbours import Neighbours
 from bao_backup.flows.restore.propose import propose
 from bao_backup.flows.restore.safety_backup import SafetyBackup
-from bao_backup.flows.restore.server import RestoreRetryPolicy, RestoreServer
+from bao_backup.flows.restore.session import RestoreRetryPolicy, RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.restore.standbys import Membership, find_every_node, find_stale, read_membership
 from bao_backup.flows.restore.submit import Submission
 from bao_backup.flows.restore.watch import RestoreFinding, watch_until_known
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable
+from bao_backup.flows.targets.failover import Copies
 from bao_backup.ports import Bao, Store
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from datetime import datetime
 
-from bao_backup.core.catalog.attestation import SigningKey
+from bao_backup.core.attestations.statement import SigningKey
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import PRE_RESTORE_KIND, backup_key, is_encrypted, short_id
 from bao_backup.core.errors.base import BaoBackupError, InternalError, InterruptedRunError
@@ -16,10 +16,10 @@ from bao_backup.core.restore.proposal import Proposal
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.flows.backup.run import BackupFlow, RetryPolicy
-from bao_backup.flows.catalog.stored_encryption import proven_recipients, seems_encrypted
 from bao_backup.flows.restore.compare import StoredSnapshot
-from bao_backup.flows.restore.server import RestoreServer
+from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.targets.recipients import proven_recipients, seems_encrypted
 from bao_backup.ports import Store
 
 _IN_PLAINTEXT = (

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Generator, Iterator, Sequence
 
-from bao_backup.core.catalog.attestation import PublicKey, SigningKey
+from bao_backup.core.attestations.statement import PublicKey, SigningKey
 from bao_backup.core.catalog.listing import catalogue
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.catalog.selection import describe_newer
@@ -40,20 +40,29 @@ from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
-from bao_backup.flows.catalog.advice import Advice, DocumentAdvice
-from bao_backup.flows.catalog.damage import recorded_damage
-from bao_backup.flows.catalog.find import checked_receipt, complete_key, find_twin, native_first
-from bao_backup.flows.catalog.folders import describe_nearby
-from bao_backup.flows.catalog.fork_sides import Fork, find_fork
-from bao_backup.flows.catalog.fuller_backup import describe_fuller
-from bao_backup.flows.catalog.long_wait import announcing_wait
-from bao_backup.flows.catalog.read import Readable, needs_identity, read_receipt, snapshot_chunks
-from bao_backup.flows.catalog.reading import read_chunks, read_contents
-from bao_backup.flows.catalog.replaced_cluster import Replacement, find_replacement
-from bao_backup.flows.catalog.signatures import signer_of
-from bao_backup.flows.catalog.source import Recorder, SnapshotSource, find_receipt
-from bao_backup.flows.catalog.stand_ins import Copies, Found, read_any
+from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.catalog.find import (
+    checked_receipt,
+    complete_key,
+    describe_nearby,
+    find_twin,
+    native_first,
+)
+from bao_backup.flows.catalog.hints import Advice, DocumentAdvice
+from bao_backup.flows.catalog.latest_checks import (
+    Fork,
+    Replacement,
+    describe_fuller,
+    find_fork,
+    find_replacement,
+)
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.storage.read import Readable, needs_identity, read_receipt, snapshot_chunks
+from bao_backup.flows.targets.failover import Copies, Found, read_any
+from bao_backup.flows.verify.damage import recorded_damage
+from bao_backup.flows.verify.reader import read_chunks, read_contents
+from bao_backup.flows.verify.source import Recorder, SnapshotSource, find_receipt
 
 #: How many receipts are read at most to find a backup of the server's own cluster.
 _READ_OF_OTHERS = 50

@@ -1,25 +1,29 @@
-"""Sends a proven snapshot to the server: at most once, and completely only if it is still the same."""
+"""Sends a proven snapshot to the server: at most once, and completely only if it is still the same.
+
+Finds the address to which a snapshot may be sent: one that leads to the leader and to no other node.
+"""
 
 from __future__ import annotations
 
 from contextlib import closing
 
 from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.restore import RestoreCutOffError, RestoreError, RestoreUnknownError
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 from bao_backup.core.restore.compatibility import compare_versions
-from bao_backup.core.restore.health import HealthSample, Submitted
+from bao_backup.core.restore.preconditions import reaches_leader, uncertain_node_error
 from bao_backup.core.restore.proposal import Proposal, seal_afterwards
 from bao_backup.core.restore.settings import RestoreSettings
+from bao_backup.core.restore.settling import HealthSample, Submitted
+from bao_backup.core.server.connection import pause_after_refusal
 from bao_backup.core.server.nodes import Leader
-from bao_backup.core.server.throttling import pause_after_refusal
 from bao_backup.flows.leader import pause_for_rate_limit
-from bao_backup.flows.restore.receiver import find_receiver
-from bao_backup.flows.restore.server import RestoreServer
+from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.restore.source import BackupSource
 from bao_backup.flows.run_context import RunContext
-from bao_backup.flows.transfer.handover import ahead
-from bao_backup.ports import Detail
+from bao_backup.flows.transfer.handoff import ahead
+from bao_backup.ports import Bao, Detail
 
 #: The marker lives this number of seconds longer than the watch: for sending, and for differing clocks.
 MARKER_RESERVE = 7200.0
@@ -123,3 +127,44 @@ class Submission:
             why = InternalError.unforeseen("send", error).why
             raise RestoreUnknownError(f"restore {proposal.location} to {leader.address}", why) from error
         return True
+
+
+def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
+    """The leader at such an address, which later calls prefer. Needs the login, and changes nothing.
+
+    Args:
+        bao: the cluster.
+        leader: at the address at which it was found.
+        follow: whether the address that the leader advertises may be used, although it is not configured.
+
+    Raises UncertainNodeError if there is none, LeaderLostError or LeaderError.
+    """
+    route = bao.route(leader)
+    if route.direct:
+        return leader
+    members = bao.members(leader)
+    if found := _among_addresses(bao, leader, members):
+        return found
+    if not follow or not route.leader_address:
+        raise uncertain_node_error(leader, route)
+    try:
+        bao.prefer(route.leader_address)
+    except ConfigurationError as error:
+        raise uncertain_node_error(leader, route, followed=error.summary) from error
+    if found := _among_addresses(bao, leader, members):
+        return found
+    own = bao.nodes()[0]
+    said = "it may reach other nodes than this cluster's leader" if own.leader else own.description
+    raise uncertain_node_error(leader, route, followed=f"{own.address}: {said}")
+
+
+def _among_addresses(bao: Bao, leader: Leader, members: tuple[str, ...] | None) -> Leader | None:
+    nodes = bao.nodes()
+    active = [node.leader for node in nodes if node.leader and node.leader.cluster_id == leader.cluster_id]
+    if not active:
+        raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
+    for candidate in active:
+        if reaches_leader(bao.route(candidate), nodes, members):
+            bao.prefer(candidate.address)
+            return candidate
+    return None

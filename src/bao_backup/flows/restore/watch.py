@@ -6,8 +6,9 @@ from collections import deque
 from typing import NamedTuple
 
 from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
-from bao_backup.core.restore.evidence import Basis, Evidence, Verdict, conclude
-from bao_backup.core.restore.health import (
+from bao_backup.core.restore.data_origin import Basis, Evidence, Verdict, conclude
+from bao_backup.core.restore.outcome import not_applied_error, sealed_error, unknown_error
+from bao_backup.core.restore.settling import (
     LONGEST_SAMPLES,
     Assessment,
     HealthSample,
@@ -15,9 +16,8 @@ from bao_backup.core.restore.health import (
     Submitted,
     assess,
 )
-from bao_backup.core.restore.outcome import not_applied_error, sealed_error, unknown_error
-from bao_backup.flows.restore.evidence import EvidenceGatherer
-from bao_backup.flows.restore.server import RestoreServer
+from bao_backup.flows.restore.data_origin import EvidenceGatherer
+from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Detail
 

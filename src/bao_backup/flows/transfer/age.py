@@ -21,9 +21,9 @@ from bao_backup.core.errors.keys import IdentityError
 from bao_backup.core.errors.verification import ArchiveError
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import Digest
-from bao_backup.flows.transfer.digest import BackgroundDigest
+from bao_backup.flows.transfer.handoff import BackgroundDigest
 from bao_backup.flows.transfer.pipeline import Proven
-from bao_backup.ports.identity import Identity
+from bao_backup.ports.keys import Identity
 
 AGE_MAGIC = b"age-encryption.org/v1\n"
 #: The limits of a header. 16 recipients with the largest accepted key, RSA of 4096 bits, need 12 KiB in 210

@@ -11,7 +11,7 @@ import pytest
 from kubernetes_asyncio.config import ConfigException
 from tests.harness.process import SLOWER
 
-from bao_backup.adapters.kubernetes.api.login_program import run_login_program
+from bao_backup.adapters.kubernetes.api.kubeconfigs import run_login_program
 
 VERSION = "client.authentication.k8s.io/v1"
 SECRET = "a-secret-token"
@@ -33,7 +33,7 @@ def test_a_prompt_is_shown_before_the_program_waits():
     asking = program(f"echo \"$PROMPT $KUBERNETES_EXEC_INFO\" >&2; read code; printf '{answer}' $code")
     asking["env"] = [{"name": "PROMPT", "value": "Enter the code"}]
     code = (
-        "import asyncio; from bao_backup.adapters.kubernetes.api.login_program import run_login_program;"
+        "import asyncio; from bao_backup.adapters.kubernetes.api.kubeconfigs import run_login_program;"
         f"print(asyncio.run(asyncio.wait_for(run_login_program({asking!r}), {60 * SLOWER}))['token'])"
     )
     ours, theirs = pty.openpty()

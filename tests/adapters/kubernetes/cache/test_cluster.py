@@ -15,7 +15,7 @@ from tests.adapters.kubernetes.api.statuses import json_values, locks, statuses,
 from tests.core.documents.cluster_cases import WRONG
 from tests.core.documents.samples import document
 
-from bao_backup.adapters.kubernetes.api.names import MEMORY, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import MEMORY, TRIGGER
 from bao_backup.adapters.kubernetes.api.status_patch import OUR_FIELDS, lock_patch, memory_of, status_as_json
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer, read_backup_status
 from bao_backup.core.documents.status import BackupStatus, ObservedSchedule, OperationLock

@@ -8,8 +8,8 @@ from tests.adapters.kubernetes.cache.updates import Told
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS
-from bao_backup.adapters.kubernetes.cache.reading import list_clusters, served_groups
-from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.adapters.kubernetes.cache.reader import list_clusters, served_groups
+from bao_backup.core.documents.api_groups import API_VERSIONS
 
 OLD, NEW = API_VERSIONS
 RUNNING = {"phase": "Running"}

@@ -12,7 +12,7 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORES, KubernetesApi
-from bao_backup.adapters.kubernetes.api.names import COMPONENT
+from bao_backup.adapters.kubernetes.api.objects import COMPONENT
 from bao_backup.core.errors.kubernetes import KubernetesError
 
 Json = dict[str, Any]

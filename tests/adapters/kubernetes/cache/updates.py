@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from bao_backup.adapters.kubernetes.api.names import (
+from bao_backup.adapters.kubernetes.api.objects import (
     CLUSTER,
     CLUSTER_UID,
     COMPONENT,

@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from bao_backup.adapters.kubernetes.crds.schedules import schedule_pattern
+from bao_backup.adapters.kubernetes.crds.cel import schedule_pattern
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.schedule.cron import Schedule
 

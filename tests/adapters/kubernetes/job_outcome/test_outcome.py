@@ -27,7 +27,7 @@ from tests.adapters.kubernetes.job_outcome.jobs import (
     terminated,
 )
 
-from bao_backup.adapters.kubernetes.api.names import ENDED_BECAUSE
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE
 from bao_backup.adapters.kubernetes.job_outcome.outcome import created_pods, is_ours, run_of
 from bao_backup.adapters.kubernetes.job_outcome.reasons import REASONS, ended_because
 from bao_backup.core.catalog.backups import Trigger

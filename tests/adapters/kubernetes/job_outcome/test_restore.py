@@ -30,7 +30,12 @@ from tests.adapters.kubernetes.job_outcome.jobs import (
     waiting,
 )
 
-from bao_backup.adapters.kubernetes.api.names import COMPONENT, ENDED_BECAUSE, RESTORE_COMPONENT, RESTORE_UID
+from bao_backup.adapters.kubernetes.api.objects import (
+    COMPONENT,
+    ENDED_BECAUSE,
+    RESTORE_COMPONENT,
+    RESTORE_UID,
+)
 from bao_backup.adapters.kubernetes.job_outcome.outcome import could_not_start, run_of
 from bao_backup.adapters.kubernetes.job_outcome.reasons import (
     NEVER_BEGAN,

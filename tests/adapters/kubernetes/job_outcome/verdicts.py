@@ -7,7 +7,7 @@ from datetime import timedelta
 
 from tests.adapters.kubernetes.job_outcome.recorded import EXPECTED, Expected, Seen
 
-from bao_backup.adapters.kubernetes.api.names import ENDED_BECAUSE
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
     START_LIMIT,
     could_not_start,

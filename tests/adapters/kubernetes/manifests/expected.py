@@ -27,10 +27,10 @@ from bao_backup.core.catalog.names import (
     task_run_name,
 )
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
+from bao_backup.core.documents.maintenance import DrillServer, DrillUnseal, RestoreTestSpec
 from bao_backup.core.documents.restore import OpenBaoRestore, parse_restore
 from bao_backup.core.documents.status import StartRun
 from bao_backup.core.documents.target import SecretName
-from bao_backup.core.documents.upkeep import DrillServer, DrillUnseal, RestoreTestSpec
 
 FOLDER = Path(__file__).parents[3] / "data" / "manifests"
 RESTORES = FOLDER.with_name("restore-manifests")

@@ -11,7 +11,18 @@ from hypothesis import strategies as st
 from tests.adapters.kubernetes.manifests.expected import OPTIONS, document_of, made, objects_of, run_of
 from tests.adapters.kubernetes.manifests.run_documents import object_names, run_documents
 
-from bao_backup.adapters.kubernetes.api import names
+from bao_backup.adapters.kubernetes.api.objects import (
+    BACKUP_COMPONENT,
+    BACKUP_TYPE,
+    CLUSTER,
+    COMPONENT,
+    MANAGED_BY,
+    RESTORE_COMPONENT,
+    is_ours,
+    label_value,
+    network_policy_name,
+    service_account_name,
+)
 from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.cluster import OpenBaoCluster
@@ -19,7 +30,7 @@ from bao_backup.core.documents.cluster import OpenBaoCluster
 #: RFC 1123, as Kubernetes checks names, and values of labels.
 SUBDOMAIN = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*")
 DNS_LABEL = re.compile(r"[a-z0-9]([-a-z0-9]*[a-z0-9])?")
-COMPONENTS = (names.BACKUP_COMPONENT, names.RESTORE_COMPONENT)
+COMPONENTS = (BACKUP_COMPONENT, RESTORE_COMPONENT)
 LABEL_VALUE = re.compile(r"([A-Za-z0-9]([-A-Za-z0-9_.]*[A-Za-z0-9])?)?")
 
 
@@ -48,9 +59,9 @@ def test_every_label_of_ours_is_valid_and_nobody_elses(document: OpenBaoCluster,
     for metadata in metadata_of(document, trigger):
         labels = metadata["labels"]
         assert all(len(value) <= 63 and LABEL_VALUE.fullmatch(value) for value in labels.values())
-        assert labels[names.MANAGED_BY] == "bao-backup"
-        assert labels[names.CLUSTER] == names.label_value(document.metadata.name)
-        assert labels[names.COMPONENT] == "backup"
+        assert labels[MANAGED_BY] == "bao-backup"
+        assert labels[CLUSTER] == label_value(document.metadata.name)
+        assert labels[COMPONENT] == "backup"
 
 
 @given(run_documents())
@@ -58,7 +69,7 @@ def test_what_the_manager_reads_again_is_on_its_job(document: OpenBaoCluster) ->
     """Annotations have the complete names, which may be too long for labels. Templates cannot set them."""
     run = run_of(document, number=3)
     annotations = run_objects(document, run, OPTIONS).job["metadata"]["annotations"]
-    assert {key: value for key, value in annotations.items() if names.is_ours(key)} == {
+    assert {key: value for key, value in annotations.items() if is_ours(key)} == {
         "openbao.org/backup-key": run.key,
         "openbao.org/cluster-name": document.metadata.name,
         "openbao.org/cluster-uid": "00000000-1111",
@@ -70,11 +81,11 @@ def test_what_the_manager_reads_again_is_on_its_job(document: OpenBaoCluster) ->
 @given(object_names, object_names)
 def test_names_differ_where_clusters_do(one: str, other: str) -> None:
     """Also shortened ones."""
-    for name in (names.service_account_name, names.network_policy_name):
+    for name in (service_account_name, network_policy_name):
         for component in COMPONENTS:
             assert (name(one, component) == name(other, component)) == (one == other)
             assert name(one, component) not in {name(other, each) for each in COMPONENTS if each != component}
-    assert (names.label_value(one) == names.label_value(other)) == (one == other)
+    assert (label_value(one) == label_value(other)) == (one == other)
 
 
 @pytest.mark.parametrize("component", COMPONENTS)
@@ -82,8 +93,8 @@ def test_names_differ_where_clusters_do(one: str, other: str) -> None:
 def test_a_name_is_shortened_only_where_it_must_be(length: int, component: str) -> None:
     """And keeps its ending, by which people find it."""
     cluster = "a" * length
-    account = names.service_account_name(cluster, component)
-    policy = names.network_policy_name(cluster, component)
+    account = service_account_name(cluster, component)
+    policy = network_policy_name(cluster, component)
     of_account, of_policy = f"-{component}-serviceaccount", f"-bao-{component}"
     assert (account == cluster + of_account) == (length <= 253 - len(of_account))
     assert (policy == cluster + of_policy) == (length <= 253 - len(of_policy))
@@ -104,7 +115,7 @@ def test_a_name_is_shortened_only_where_it_must_be(length: int, component: str) 
 def test_job_and_pod_say_what_they_were_started_for(trigger: Trigger, expected: str) -> None:
     """By the existing operator's label."""
     *_, job, pod = metadata_of(document_of("managed"), trigger)
-    assert job["labels"][names.BACKUP_TYPE] == pod["labels"][names.BACKUP_TYPE] == expected
+    assert job["labels"][BACKUP_TYPE] == pod["labels"][BACKUP_TYPE] == expected
 
 
 def test_labels_for_the_clouds_identity_are_the_pods_alone() -> None:

@@ -17,7 +17,7 @@ from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.job_template import OWN_FOLDERS, OWN_VARIABLES, OWN_VOLUME, ROLE_VARIABLES
 from bao_backup.core.resolve.job import job_settings
-from bao_backup.core.run.environment import from_environment
+from bao_backup.core.run.settings import from_environment
 from bao_backup.core.server.auth_methods import AuthMethod
 
 openshift = st.booleans()

@@ -17,7 +17,9 @@ from tests.adapters.kubernetes.manifests.expected import (
     run_of,
 )
 
-from bao_backup.adapters.kubernetes.api import names
+from bao_backup.adapters.kubernetes.api.objects import (
+    COMPONENT,
+)
 from bao_backup.adapters.kubernetes.manifests import run_objects
 from bao_backup.core.documents.cluster import parse_cluster
 from bao_backup.core.documents.restore import parse_restore
@@ -75,7 +77,7 @@ def test_all_of_it_is_of_restores(case: str) -> None:
     objects = objects_of_restore(case)
     pod = objects.job["spec"]["template"]["metadata"]
     for metadata in [each["metadata"] for each in made(objects)] + [pod]:
-        assert metadata["labels"][names.COMPONENT] == "restore"
+        assert metadata["labels"][COMPONENT] == "restore"
     assert objects.network_policy is not None
     assert objects.network_policy["spec"]["podSelector"]["matchLabels"].items() <= pod["labels"].items()
 

@@ -14,7 +14,7 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import LEASES
-from bao_backup.adapters.kubernetes.runtime.lease import Lease
+from bao_backup.adapters.kubernetes.runtime.leader_election import Lease
 
 Json = dict[str, Any]
 NAMESPACE, NAME = "bao-backup", "manager"

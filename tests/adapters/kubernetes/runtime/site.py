@@ -13,7 +13,7 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
-from bao_backup.adapters.kubernetes.api.names import CLUSTER, CLUSTER_UID, MANAGED_BY, OURS
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER, CLUSTER_UID, MANAGED_BY, OURS
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.catalog.backups import Trigger

@@ -2,7 +2,7 @@
 
 from tests.adapters.kubernetes.runtime.hand_clock import HandClock
 
-from bao_backup.adapters.kubernetes.api.names import GATE, GATE_ENDED, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import GATE, GATE_ENDED, TRIGGER
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.runtime.gates import SILENT_SECONDS, Gates
 from bao_backup.core.reconcile.backup.observed import Gate

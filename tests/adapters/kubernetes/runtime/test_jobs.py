@@ -10,7 +10,7 @@ from tests.harness.kubernetes.api_request import ApiRequest
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, PODS
-from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
+from bao_backup.adapters.kubernetes.runtime.counters import RunCounts
 from bao_backup.core.errors.configuration import DocumentError
 from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.reconcile.backup.observed import DeleteRun, RunState

@@ -20,7 +20,7 @@ from tests.adapters.kubernetes.runtime.lease_site import (
 )
 
 from bao_backup.adapters.kubernetes.api.client import LEASES
-from bao_backup.adapters.kubernetes.runtime.lease import RENEW_WITHIN
+from bao_backup.adapters.kubernetes.runtime.leader_election import RENEW_WITHIN
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 
 # --- to lose it --------------------------------------------------------------------------------

@@ -8,7 +8,7 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, RESTORES
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
-from bao_backup.adapters.kubernetes.runtime.lost_events import KEPT, LostEvents
+from bao_backup.adapters.kubernetes.runtime.events import KEPT, LostEvents
 
 AT = f"{START:%Y-%m-%dT%H:%M:%SZ}"
 BACKUP = {

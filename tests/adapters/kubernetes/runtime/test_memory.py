@@ -14,10 +14,10 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, OUR_LOCK, UN
 from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, LEASES
-from bao_backup.adapters.kubernetes.api.names import MEMORY, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import MEMORY, TRIGGER
 from bao_backup.adapters.kubernetes.api.status_patch import memory_of
-from bao_backup.adapters.kubernetes.cache.memory import lease_name
-from bao_backup.adapters.kubernetes.cache.reading import find_cluster, list_clusters
+from bao_backup.adapters.kubernetes.cache.reader import find_cluster, list_clusters
+from bao_backup.adapters.kubernetes.cache.state_lease import lease_name
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError
 from bao_backup.flows.manager.reconcile import reconcile

@@ -11,10 +11,9 @@ from tests.adapters.kubernetes.runtime.site import NAME, NAMESPACE, Site, cluste
 from tests.adapters.kubernetes.runtime.test_memory import annotate, foreign
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, RESTORES
-from bao_backup.adapters.kubernetes.api.names import TRIGGER
-from bao_backup.adapters.kubernetes.cache.reading import find_cluster
-from bao_backup.core.admission.allowlist import parse_allowlist
-from bao_backup.core.admission.hosts import with_plain_http
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER
+from bao_backup.adapters.kubernetes.cache.reader import find_cluster
+from bao_backup.core.admission.allowlist import parse_allowlist, with_plain_http
 from bao_backup.flows.manager.reconcile import reconcile
 
 TARGET = {"endpoint": "http://minio.storage.svc:9000", "bucket": "b", "credentialsSecretRef": {"name": "k"}}

@@ -15,7 +15,7 @@ from tests.harness.kubernetes.api_rules import failure
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS, RESTORE_KINDS, RESTORES
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts, last_durations
+from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts, last_durations
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.errors.base import InternalError

@@ -18,7 +18,7 @@ from tests.adapters.kubernetes.runtime.site import (
 )
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, EVENTS
-from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError

@@ -13,7 +13,7 @@ from tests.harness.kubernetes.api_rules import failure
 from tests.managers.test_leader import PATIENCE, until
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, JOBS
-from bao_backup.adapters.kubernetes.api.names import TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import TRIGGER
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished
 from bao_backup.adapters.kubernetes.runtime import staleness

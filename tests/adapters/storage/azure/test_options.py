@@ -22,8 +22,8 @@ from bao_backup.core.documents.provider_options import AzureOptions
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
-from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers import Provider
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
 
 RECEIPT = f"{NAME}.json"

@@ -27,7 +27,7 @@ from bao_backup.adapters.storage.gcs import identity as gcs_identity
 from bao_backup.adapters.storage.gcs import token_services as gcs_services
 from bao_backup.adapters.storage.s3 import codes as s3_codes
 from bao_backup.adapters.storage.s3 import token_services as s3_services
-from bao_backup.adapters.storage.s3.addresses import TokenService
+from bao_backup.adapters.storage.s3.endpoints import TokenService
 from bao_backup.adapters.storage.s3.identity import ContainerIdentity, WebIdentity
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import Target

@@ -18,10 +18,10 @@ from tests.adapters.storage.errors.answering import ACTS, Answering, open_vendor
 from tests.harness.http_server import HttpRequest, HttpResponse, HttpServer
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.errors.signs import BY_CLASS, BY_WORDS
+from bao_backup.adapters.storage.errors.patterns import BY_CLASS, BY_WORDS
 from bao_backup.adapters.storage.errors.translate import MAX_DETAILS, Translator
-from bao_backup.adapters.storage.s3.addresses import bucket_url
 from bao_backup.adapters.storage.s3.codes import STORE
+from bao_backup.adapters.storage.s3.endpoints import bucket_url
 from bao_backup.core.documents.provider_options import AzureOptions, S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError, InternalError

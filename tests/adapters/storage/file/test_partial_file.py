@@ -13,8 +13,8 @@ import pytest
 from tests.contracts.storage.operations import KEY, StopError, blocks, keys, read
 
 from bao_backup.adapters.storage import open_store
+from bao_backup.adapters.storage.file.partial_file import SystemCalls
 from bao_backup.adapters.storage.file.store import FolderStore
-from bao_backup.adapters.storage.file.system_calls import SystemCalls
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectChangedError, StorageError
 from bao_backup.core.storage.providers import Provider

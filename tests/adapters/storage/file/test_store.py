@@ -19,8 +19,8 @@ from tests.contracts.storage.operations import KEY, MIB, blocks, keys, read
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.file.disk import Disk
+from bao_backup.adapters.storage.file.partial_file import SystemCalls
 from bao_backup.adapters.storage.file.store import FolderStore
-from bao_backup.adapters.storage.file.system_calls import SystemCalls
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import (

@@ -13,7 +13,7 @@ from tests.harness.storage.gcs_identities import AccountKey
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.storage.providers import Provider
-from bao_backup.flows.catalog.holds.exemption import delete_mark
+from bao_backup.flows.retention.pins import delete_mark
 
 
 @pytest.mark.parametrize("held", [False, True], ids=["free", "held by somebody"])

@@ -16,8 +16,8 @@ from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.target import ObjectLock
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.errors.verification import StoredDiffersError
-from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers import Provider
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
 
 ACCOUNT = AccountKey().file

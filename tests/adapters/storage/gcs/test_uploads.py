@@ -15,7 +15,7 @@ from tests.harness.storage.gcs_identities import AccountKey
 from tests.harness.storage.gcs_uploads import QUANTUM, Befalls, ResumableService
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
     ObjectChangedError,

@@ -14,7 +14,7 @@ from tests.harness.ports import free_ports
 
 from bao_backup.adapters.storage import open_store
 from bao_backup.adapters.storage.azure.listing import read_blobs
-from bao_backup.adapters.storage.http.xml import read_xml
+from bao_backup.adapters.storage.http.request import read_xml
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageUnreachableError

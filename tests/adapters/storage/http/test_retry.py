@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from bao_backup.adapters.storage.http.connection import retry_options
-from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.http.connection import call_with_retries, retry_options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageUnavailableError
 

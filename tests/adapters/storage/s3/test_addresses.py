@@ -22,7 +22,7 @@ from tests.harness.storage.minio import Minio
 from bao_backup.adapters.storage import open_store
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import StorageError, StorageRegionError, StorageUntrustedError
-from bao_backup.core.storage.options import LockMode
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
 
 pytestmark = pytest.mark.servers

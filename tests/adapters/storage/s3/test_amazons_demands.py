@@ -22,7 +22,7 @@ from bao_backup.core.documents.provider_options import Checksum, S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import ObjectExistsError, StorageError
 from bao_backup.core.snapshot.writer import build_archive
-from bao_backup.core.storage.options import LockMode
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
 
 pytestmark = pytest.mark.servers

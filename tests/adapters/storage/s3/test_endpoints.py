@@ -9,8 +9,7 @@ from botocore.loaders import Loader
 from tests.harness.proxies.forward_proxy import ForwardProxy
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.s3.addresses import token_service
-from bao_backup.adapters.storage.s3.endpoints import amazon_url, resolve
+from bao_backup.adapters.storage.s3.endpoints import amazon_url, resolve, token_service
 from bao_backup.adapters.storage.s3.identity import Keys
 from bao_backup.adapters.storage.s3.signature import SignableRequest, by_library, without_library
 from bao_backup.core.documents.target import Target

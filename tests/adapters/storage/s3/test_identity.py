@@ -9,7 +9,7 @@ import pytest
 from tests.adapters.storage.targets import target_with
 
 from bao_backup.adapters.storage import open_store
-from bao_backup.adapters.storage.s3.addresses import (
+from bao_backup.adapters.storage.s3.endpoints import (
     TokenService,
     container_service,
     instance_service,

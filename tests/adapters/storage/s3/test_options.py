@@ -29,7 +29,7 @@ from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import ObjectLock, Target
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
-from bao_backup.core.storage.options import LockMode
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.ports import Store
 
 pytestmark = pytest.mark.servers

@@ -27,7 +27,7 @@ from tests.harness.storage.s3 import Keys as Pair
 
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.s3 import addresses as s3_addresses
+from bao_backup.adapters.storage.s3 import endpoints as s3_addresses
 from bao_backup.adapters.storage.s3 import token_services
 from bao_backup.adapters.storage.s3.identity import (
     ContainerIdentity,

@@ -18,8 +18,8 @@ from tests.cli.conftest import QUICK, move_to_closed_port
 from bao_backup.adapters.devserver import DevelopmentCluster, DevelopmentServer
 from bao_backup.adapters.local.clusters import Clusters
 from bao_backup.adapters.local.database import DATABASE, Database
-from bao_backup.adapters.local.exclusive import hold
-from bao_backup.cli.commands.restore.text import TO_CHECK
+from bao_backup.adapters.local.locks import hold
+from bao_backup.cli.commands.restore.messages import TO_CHECK
 from bao_backup.cli.selection.cluster import ClusterSelection, load_settings
 from bao_backup.cli.selection.restore import RestoreChoice, settings_of
 from bao_backup.core.catalog.names import short_name

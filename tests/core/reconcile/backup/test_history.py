@@ -2,7 +2,7 @@
 
 from tests.core.reconcile.backup.world import World, at
 
-from bao_backup.core.documents.history import read_history
+from bao_backup.core.documents.slot_history import read_history
 
 
 def test_done_failed_and_missed() -> None:

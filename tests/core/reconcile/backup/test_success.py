@@ -12,7 +12,7 @@ from tests.core.reconcile.backup.world import DAY, HOUR, MINUTE, SECOND, World, 
 from bao_backup.core.catalog.backups import KeysProof, KeysState, Trigger
 from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.documents.status import LOCK_HOLDER, LatestSnapshot
-from bao_backup.core.health.backups import backup_findings
+from bao_backup.core.health.cluster import backup_findings
 from bao_backup.core.run.outcome import RetentionOutcome
 from bao_backup.core.run.result import decode_result, encode_result
 

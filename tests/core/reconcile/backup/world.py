@@ -33,7 +33,7 @@ from bao_backup.core.reconcile.backup.observed import (
     StartTask,
     UnfinishedRestore,
 )
-from bao_backup.core.reconcile.backup.operation_lock import lock_in_force
+from bao_backup.core.reconcile.backup.preflight import lock_in_force
 from bao_backup.flows.manager.reconcile import reconcile
 
 T = TypeVar("T")

@@ -7,7 +7,7 @@ from tests.core.reconcile.restore.world import BACK, KEY, SAFETY, RestoreWorld
 
 from bao_backup.cli.commands.restore.command import restore_command
 from bao_backup.core.documents.target_url import parse_target_url
-from bao_backup.core.reconcile.restore.commands import TO_FIND_OUT
+from bao_backup.core.reconcile.restore.next_steps import TO_FIND_OUT
 
 
 def options_of(world):

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from tests.core.reconcile.restore.test_waiting import UPGRADE, backup
 from tests.core.reconcile.restore.world import NOON, RestoreWorld
 
-from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts
+from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts
 from bao_backup.core.documents.restore import RestorePhase
 from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.reconcile.restore.decide import decide_restore

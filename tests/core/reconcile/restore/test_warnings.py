@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 from tests.core.reconcile.restore.world import KEY, SAFETY, RestoreWorld
 
-from bao_backup.core.health.restores import findings_of_restore
+from bao_backup.core.health.run_warnings import findings_of_restore
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.run.outcome import NOT_CHECKED
 from bao_backup.core.run.result import decode_result, encode_result

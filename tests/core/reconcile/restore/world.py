@@ -8,6 +8,7 @@ from typing import Any, TypeVar, cast
 
 from msgspec.structs import replace
 from tests.core.documents.samples import document, restore_document
+from tests.fakes.runtime import MemoryRestores, MemoryRuntime
 
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.cluster import parse_cluster
@@ -18,7 +19,6 @@ from bao_backup.core.reconcile.restore.observed import ObservedRestore, ReleaseR
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.flows.manager.reconcile import reconcile, reconcile_restore
 from bao_backup.ports.runtime import RestoreRuntime, Runtime
-from bao_backup.testing.runtime import MemoryRestores, MemoryRuntime
 
 T = TypeVar("T")
 NOON = datetime(2026, 11, 22, 12, tzinfo=UTC)

@@ -21,7 +21,7 @@ import msgspec
 from kubernetes_asyncio.client import ApiClient, ApiException
 
 from bao_backup.adapters.kubernetes.api.credentials import check_size
-from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.kubernetes import (
     KubernetesConflictError,

@@ -13,7 +13,7 @@ from bao_backup.adapters.kubernetes.api.client import Json
 from bao_backup.core.catalog.names import Task, task_of_run
 from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock
-from bao_backup.core.health.ready import MARK, READY
+from bao_backup.core.health.state import MARK, READY
 
 #: Every field of `status.backup` that is ours, by its JSON name.
 OUR_FIELDS = frozenset(field.encode_name for field in msgspec.structs.fields(BackupStatus))

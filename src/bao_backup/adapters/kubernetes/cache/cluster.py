@@ -1,9 +1,12 @@
-"""One cluster in the cache, kept small: ten thousand of them fit into memory."""
+"""One cluster in the cache, kept small: ten thousand of them fit into memory.
+
+Makes one cluster of the documents that have its namespace and name in both API groups.
+"""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from datetime import datetime
 from functools import lru_cache
 from typing import Any, NamedTuple, Self
@@ -11,17 +14,18 @@ from typing import Any, NamedTuple, Self
 import msgspec
 
 from bao_backup.adapters.kubernetes.api.client import CLUSTERS, Kind
-from bao_backup.adapters.kubernetes.api.names import GATE, MEMORY
-from bao_backup.core.admission.hosts import with_plain_http
+from bao_backup.adapters.kubernetes.api.objects import GATE, MEMORY
+from bao_backup.adapters.kubernetes.api.status_patch import memory_of
+from bao_backup.core.admission.allowlist import with_plain_http
 from bao_backup.core.bounds import is_bounded
+from bao_backup.core.documents.api_groups import API_VERSIONS, annotation_key
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster, read_lock, with_status
-from bao_backup.core.documents.groups import annotation_key
 from bao_backup.core.documents.restore import OpenBaoRestore
-from bao_backup.core.documents.status import BackupStatus, OperationLock
+from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, OperationLock
 from bao_backup.core.errors.configuration import DocumentError, Problem
-from bao_backup.core.reconcile.backup.other_operator import RESTORE_HOLD
+from bao_backup.core.reconcile.backup.preflight import RESTORE_HOLD, restore_holding
 from bao_backup.core.resolve.job import job_problems
-from bao_backup.core.resolve.restore_requirements import read_for_restore
+from bao_backup.core.resolve.restore_job import read_for_restore
 from bao_backup.core.values import Value
 
 #: How many decoded statuses, and specs of any size, are cached.
@@ -246,3 +250,29 @@ def _fits(name: str, value: object) -> bool:
     except msgspec.ValidationError:
         return False
     return True
+
+
+def in_force(documents: Collection[CachedCluster]) -> CachedCluster:
+    """The document that counts.
+
+    It has the other one's restore hold. Until it has a status of the manager, it has the other one's, so that
+    no slot is backed up twice.
+    """
+    if len(documents) == 1:
+        return next(iter(documents))
+    other, chosen = sorted(documents, key=_rank)
+    chosen = chosen._replace(twin=other.api_version, hold=chosen.hold or other.hold)
+    if other.is_remembered and not chosen.is_remembered:
+        return chosen._replace(newer_memory=memory_of(chosen.uid, other.read_status()))
+    return chosen
+
+
+def _rank(cached: CachedCluster) -> tuple[bool, bool, bool, int]:
+    """In this order: a run is under way; it asks for backups; its servers are known; the newer group."""
+    spec, lock = decode_object(cached.spec), cached.read_lock()
+    return (
+        lock is not None and (lock.holder == LOCK_HOLDER or bool(restore_holding(lock))),
+        bool(spec.get("backup")),
+        bool(spec.get("connection") or cached.raw_status().get("phase")),
+        API_VERSIONS.index(cached.api_version),
+    )

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from bao_backup.adapters.kubernetes.api.client import Json
-from bao_backup.adapters.kubernetes.api.names import (
+from bao_backup.adapters.kubernetes.api.objects import (
     BACKUP_COMPONENT,
     BACKUP_TYPE,
     CLUSTER,

@@ -18,7 +18,7 @@ from bao_backup.adapters.kubernetes.api.client import (
     KubernetesApi,
 )
 from bao_backup.adapters.kubernetes.cache.jobs import SELECTOR
-from bao_backup.adapters.kubernetes.cache.memory import MEMORY_SELECTOR
+from bao_backup.adapters.kubernetes.cache.state_lease import MEMORY_SELECTOR
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 
 #: What one list or watch covers: a kind in a namespace ("": in all).

@@ -17,13 +17,12 @@ from bao_backup.adapters.kubernetes.api.client import (
     Kind,
     KubernetesApi,
 )
-from bao_backup.adapters.kubernetes.api.names import CLUSTER, label_value
-from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, is_newer
+from bao_backup.adapters.kubernetes.api.objects import CLUSTER, label_value
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, in_force, is_newer
 from bao_backup.adapters.kubernetes.cache.jobs import JobCache, cluster_uid, restore_uid
 from bao_backup.adapters.kubernetes.cache.listing import Listing, Scope
-from bao_backup.adapters.kubernetes.cache.memory import Memory, with_memory
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place, RestoreCache
-from bao_backup.adapters.kubernetes.cache.twins import in_force
+from bao_backup.adapters.kubernetes.cache.state_lease import Memory, with_memory
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.errors.kubernetes import KubernetesError
 from bao_backup.core.reconcile.backup.observed import UnfinishedRestore

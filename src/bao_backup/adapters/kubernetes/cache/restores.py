@@ -11,8 +11,8 @@ import msgspec
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Kind
 from bao_backup.adapters.kubernetes.api.objects import LONG_AGO
 from bao_backup.adapters.kubernetes.cache.cluster import decode_object, is_newer
-from bao_backup.core.admission.hosts import with_plain_http
-from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.core.admission.allowlist import with_plain_http
+from bao_backup.core.documents.api_groups import API_VERSIONS
 from bao_backup.core.documents.restore import (
     OpenBaoRestore,
     RestoreStatus,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from bao_backup.adapters.kubernetes.crds.crds import crds
-from bao_backup.core.documents.groups import API_VERSIONS
+from bao_backup.core.documents.api_groups import API_VERSIONS
 
 Schema = dict[str, Any]
 

@@ -11,18 +11,20 @@ from typing import Any
 
 from msgspec import inspect
 
-from bao_backup.adapters.kubernetes.crds.cel import validation_of_part, validation_of_text
-from bao_backup.adapters.kubernetes.crds.schedules import calendar_validations
+from bao_backup.adapters.kubernetes.crds.cel import (
+    calendar_validations,
+    validation_of_part,
+    validation_of_text,
+)
 from bao_backup.core.catalog.selection import KEY_TIME
 from bao_backup.core.documents.backup import BackupSpec, JobTemplate
 from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.documents.maintenance import RestoreTestSpec
 from bao_backup.core.documents.restore import RestoreSpec
 from bao_backup.core.documents.schema.checks import TextRule
-from bao_backup.core.documents.schema.spellings import SIZE_PATTERN, spellings_of
-from bao_backup.core.documents.schema.struct_info import struct_info
+from bao_backup.core.documents.schema.scalars import SIZE_PATTERN, spellings_of, struct_info
 from bao_backup.core.documents.status import Condition, OperationLock
 from bao_backup.core.documents.target import SecretName
-from bao_backup.core.documents.upkeep import RestoreTestSpec
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.values import Value
 

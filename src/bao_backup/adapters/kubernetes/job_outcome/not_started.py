@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from datetime import datetime, timedelta
 
-from bao_backup.adapters.kubernetes.api.names import FALLBACK
-from bao_backup.adapters.kubernetes.api.objects import LONG_AGO
+from bao_backup.adapters.kubernetes.api.objects import FALLBACK, LONG_AGO
 from bao_backup.adapters.kubernetes.job_outcome import event_messages
 from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job
 from bao_backup.adapters.kubernetes.job_outcome.pod import Pod, WaitingState

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.kubernetes.api import names
+from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.adapters.kubernetes.api.objects import LONG_AGO, JsonObject
 from bao_backup.adapters.kubernetes.job_outcome import event_messages
 from bao_backup.adapters.kubernetes.job_outcome.job import Event, Job, read_events, read_job, read_pods
@@ -62,14 +62,14 @@ def is_finished(job: JsonObject) -> bool:
 def is_ours(job: JsonObject) -> bool:
     """Whether this program made the Job."""
     labels = job["metadata"].get("labels") or {}
-    return bool(labels.get(names.MANAGED_BY) == names.OURS)
+    return bool(labels.get(objects.MANAGED_BY) == objects.OURS)
 
 
 def is_held(job: JsonObject) -> bool:
     """Whether this is our Job of a restore that was not released. It never had a pod."""
     metadata = job["metadata"]
-    restores = (metadata.get("labels") or {}).get(names.COMPONENT) == names.RESTORE_COMPONENT
-    released = names.RELEASED in (metadata.get("annotations") or {})
+    restores = (metadata.get("labels") or {}).get(objects.COMPONENT) == objects.RESTORE_COMPONENT
+    released = objects.RELEASED in (metadata.get("annotations") or {})
     return is_ours(job) and restores and not released and _is_suspended(job)
 
 
@@ -249,13 +249,13 @@ def _is_about(job: Job, result: Result) -> bool:
     """
     if _restores(job):
         return True
-    key = job.metadata.annotation(names.KEY)
+    key = job.metadata.annotation(objects.KEY)
     return not key or result.key == key or (not result.key and not result.succeeded)
 
 
 def _inferred_result(job: Job, pods: Sequence[Pod], events: Sequence[Event], now: datetime) -> Result:
     started, finished = _times(job, pods, now)
-    noted = parse_ended_because(job.metadata.annotation(names.ENDED_BECAUSE))
+    noted = parse_ended_because(job.metadata.annotation(objects.ENDED_BECAUSE))
     if noted is not None:
         reason, message = noted
     else:
@@ -266,16 +266,16 @@ def _inferred_result(job: Job, pods: Sequence[Pod], events: Sequence[Event], now
         reason=reason,
         message=message,
         exit_code=_exit_code(job, pods, events, reason),
-        key=job.metadata.annotation(names.KEY),
+        key=job.metadata.annotation(objects.KEY),
         started=started,
         finished=max(started, finished),
         slot=_slot(job),
-        trigger=_TRIGGERS.get(job.metadata.label(names.BACKUP_TYPE), Trigger.SCHEDULED),
+        trigger=_TRIGGERS.get(job.metadata.label(objects.BACKUP_TYPE), Trigger.SCHEDULED),
     )
 
 
 def _restores(job: Job) -> bool:
-    return job.metadata.label(names.COMPONENT) == names.RESTORE_COMPONENT
+    return job.metadata.label(objects.COMPONENT) == objects.RESTORE_COMPONENT
 
 
 def _exit_code(job: Job, pods: Sequence[Pod], events: Sequence[Event], reason: str) -> int:
@@ -321,7 +321,7 @@ def _times(job: Job, pods: Sequence[Pod], now: datetime) -> tuple[datetime, date
 
 def _slot(job: Job) -> datetime | None:
     try:
-        slot = datetime.fromisoformat(job.metadata.annotation(names.SLOT))
+        slot = datetime.fromisoformat(job.metadata.annotation(objects.SLOT))
     except ValueError:
         return None
     return slot if slot.tzinfo is not None else None

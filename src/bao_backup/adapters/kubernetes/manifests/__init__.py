@@ -6,8 +6,8 @@ from typing import NamedTuple
 
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.manifests.job import job, service_account
-from bao_backup.adapters.kubernetes.manifests.network import network_policy
-from bao_backup.adapters.kubernetes.manifests.owned import Manifest
+from bao_backup.adapters.kubernetes.manifests.metadata import Manifest
+from bao_backup.adapters.kubernetes.manifests.network_policy import network_policy
 from bao_backup.adapters.kubernetes.manifests.work import (
     JobWork,
     without_other_disks,

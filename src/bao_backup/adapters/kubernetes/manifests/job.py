@@ -5,9 +5,9 @@ The ServiceAccount gets no Role: runs do not call the Kubernetes API.
 
 from __future__ import annotations
 
-from bao_backup.adapters.kubernetes.api import names
+from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.manifests.owned import Manifest, merged, metadata, own_labels
+from bao_backup.adapters.kubernetes.manifests.metadata import Manifest, merged, metadata, own_labels
 from bao_backup.adapters.kubernetes.manifests.pod import pod_spec
 from bao_backup.adapters.kubernetes.manifests.work import JobWork
 
@@ -22,9 +22,9 @@ def job(work: JobWork, options: JobOptions) -> Manifest:
     pod_labels: dict[str, str] = {}
     for each in reversed(work.targets):
         pod_labels |= each.target.workload_identity.pod_labels if each.target.workload_identity else {}
-    key = {names.KEY: work.key} if work.key else {}
+    key = {objects.KEY: work.key} if work.key else {}
     # A restore starts suspended, so that the manager can record its uid before any pod exists.
-    held = {"suspend": True} if work.component == names.RESTORE_COMPONENT else {}
+    held = {"suspend": True} if work.component == objects.RESTORE_COMPONENT else {}
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",

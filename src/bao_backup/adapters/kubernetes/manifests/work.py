@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import UTC, datetime
 from typing import Any, NamedTuple
 
-from bao_backup.adapters.kubernetes.api import names
+from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import Task, task_of_run
 from bao_backup.core.documents.auth import Auth, ServerAccess
@@ -20,7 +20,7 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.resolve.restore_job import restore_login, restore_template
 from bao_backup.core.restore import settings as of_restore
 from bao_backup.core.restore.settings import BackupLocation, RestoreSettings
-from bao_backup.core.run import environment as of_backup
+from bao_backup.core.run import settings as of_backup
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import command_of
 from bao_backup.core.storage.settings import CredentialFiles
@@ -103,7 +103,7 @@ class JobWork(NamedTuple):
     @property
     def service_account_name(self) -> str:
         """The ServiceAccount of the pod."""
-        return self.template.service_account_name or names.service_account_name(
+        return self.template.service_account_name or objects.service_account_name(
             self.cluster.metadata.name, self.component
         )
 
@@ -117,14 +117,14 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
     if settings.target.role_arn:
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
         environment["AWS_WEB_IDENTITY_TOKEN_FILE"] = settings.credentials.role_token
-    about = {names.SLOT: _time(run.slot), names.TRY: str(run.number)}
+    about = {objects.SLOT: _time(run.slot), objects.TRY: str(run.number)}
     if backup.fallback_names:
-        about[names.FALLBACK] = backup.fallback_names[0]
+        about[objects.FALLBACK] = backup.fallback_names[0]
     return JobWork(
         cluster=document,
-        component=names.BACKUP_COMPONENT,
+        component=objects.BACKUP_COMPONENT,
         name=run.name,
-        labels={names.BACKUP_TYPE: BACKUP_TYPES[run.trigger]},
+        labels={objects.BACKUP_TYPE: BACKUP_TYPES[run.trigger]},
         annotations=_about(document, run.key) | about,
         key=run.key,
         template=backup.job_template or JobTemplate(),
@@ -153,7 +153,7 @@ def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> 
     if settings.copies is not None:
         work = _with_copies(work, settings, settings.copies)
     return work._replace(
-        labels={names.BACKUP_TYPE: task.value},
+        labels={objects.BACKUP_TYPE: task.value},
         annotations=_about(document, ""),
         deadline_seconds=command.seconds + IMAGE_SECONDS,
         command=command.arguments,
@@ -216,10 +216,10 @@ def work_of_restore(
         if other.is_mounted_in_job
     )
     backup = cluster.spec.backup
-    about = {names.RESTORE_NAME: restore.metadata.name, names.RESTORE_UID: restore.metadata.uid}
+    about = {objects.RESTORE_NAME: restore.metadata.name, objects.RESTORE_UID: restore.metadata.uid}
     return JobWork(
         cluster=cluster,
-        component=names.RESTORE_COMPONENT,
+        component=objects.RESTORE_COMPONENT,
         name=name,
         labels={},
         annotations=_about(cluster, settings.choice.key) | about,
@@ -239,8 +239,8 @@ def work_of_restore(
 
 
 def _about(cluster: OpenBaoCluster, key: str) -> dict[str, str]:
-    named = {names.KEY: key} if key else {}
-    return named | {names.CLUSTER_NAME: cluster.metadata.name, names.CLUSTER_UID: cluster.metadata.uid}
+    named = {objects.KEY: key} if key else {}
+    return named | {objects.CLUSTER_NAME: cluster.metadata.name, objects.CLUSTER_UID: cluster.metadata.uid}
 
 
 def _secret_of(login: Auth | None) -> str:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import defaultdict
 from dataclasses import dataclass
 
-from bao_backup.adapters.kubernetes.api.names import GATE_ENDED
+from bao_backup.adapters.kubernetes.api.objects import GATE_ENDED
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.reconcile.backup.observed import Gate

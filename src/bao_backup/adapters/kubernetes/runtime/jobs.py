@@ -9,7 +9,7 @@ from copy import deepcopy
 from msgspec.structs import replace
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, JOBS, PODS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.names import RECORDED, RELEASED
+from bao_backup.adapters.kubernetes.api.objects import RECORDED, RELEASED
 from bao_backup.adapters.kubernetes.api.options import JobOptions
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_forgotten
 from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
@@ -22,7 +22,7 @@ from bao_backup.adapters.kubernetes.job_outcome.outcome import (
     run_of,
 )
 from bao_backup.adapters.kubernetes.manifests import RunObjects
-from bao_backup.adapters.kubernetes.runtime.job_parts import RunParts
+from bao_backup.adapters.kubernetes.runtime.job_prerequisites import RunParts
 from bao_backup.core.errors.kubernetes import (
     KubernetesConflictError,
     KubernetesMissingError,

@@ -14,9 +14,9 @@ from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid, is_forgotten,
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore, Place
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_held
 from bao_backup.adapters.kubernetes.manifests import restore_objects
+from bao_backup.adapters.kubernetes.runtime.counters import RestoreCounts
 from bao_backup.adapters.kubernetes.runtime.events import event_of
 from bao_backup.adapters.kubernetes.runtime.jobs import namesake
-from bao_backup.adapters.kubernetes.runtime.restore_counts import RestoreCounts
 from bao_backup.adapters.kubernetes.runtime.runtime import KubernetesRuntime
 from bao_backup.core.admission.violations import restore_violations
 from bao_backup.core.catalog.names import restore_run_name

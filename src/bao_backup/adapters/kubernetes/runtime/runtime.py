@@ -9,7 +9,7 @@ from datetime import datetime
 
 from bao_backup.adapters.kubernetes.api.client import EVENTS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import JobOptions
-from bao_backup.adapters.kubernetes.cache.allowed import AllowedDocuments
+from bao_backup.adapters.kubernetes.cache.admission import AllowedDocuments
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 from bao_backup.adapters.kubernetes.cache.jobs import (
     backs_up,
@@ -23,12 +23,12 @@ from bao_backup.adapters.kubernetes.cache.objects import ObjectCache
 from bao_backup.adapters.kubernetes.job_outcome.outcome import is_finished, is_held
 from bao_backup.adapters.kubernetes.manifests import run_objects, task_objects
 from bao_backup.adapters.kubernetes.runtime.cluster_writes import ClusterWrites
+from bao_backup.adapters.kubernetes.runtime.counters import RunCounts
 from bao_backup.adapters.kubernetes.runtime.events import event_of, trigger_stays
 from bao_backup.adapters.kubernetes.runtime.gates import Gates
 from bao_backup.adapters.kubernetes.runtime.jobs import JobRuns
-from bao_backup.adapters.kubernetes.runtime.refusals import Refusals
-from bao_backup.adapters.kubernetes.runtime.run_counts import RunCounts
 from bao_backup.adapters.kubernetes.runtime.run_limit import RunLimit
+from bao_backup.adapters.kubernetes.runtime.write_failures import Refusals
 from bao_backup.core.catalog.names import task_of_run
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.status import BackupStatus, Condition, OperationLock, StartRun
@@ -44,7 +44,7 @@ from bao_backup.core.errors.kubernetes import (
 )
 from bao_backup.core.health.cluster import assess
 from bao_backup.core.health.finding import CompleteCommands, as_written, with_commands
-from bao_backup.core.health.ready import ready_condition
+from bao_backup.core.health.state import ready_condition
 from bao_backup.core.reconcile.backup.observed import (
     Blocked,
     ClearTrigger,

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from bao_backup.adapters.kubernetes.api.client import JOBS, Json, KubernetesApi
-from bao_backup.adapters.kubernetes.api.names import ENDED_BECAUSE
+from bao_backup.adapters.kubernetes.api.objects import ENDED_BECAUSE
 from bao_backup.adapters.kubernetes.cache.jobs import cluster_uid
 from bao_backup.adapters.kubernetes.job_outcome.outcome import (
     awaits_pod,

@@ -9,7 +9,7 @@ from collections.abc import Callable, Generator, Iterator
 
 from bao_backup.adapters.openbao.calls import SNAPSHOT, Reply, Retries, headers
 from bao_backup.adapters.openbao.connection import ServerConnection, explain, shut_down
-from bao_backup.adapters.openbao.refusals import read_refusal
+from bao_backup.adapters.openbao.errors import read_refusal
 from bao_backup.adapters.openbao.snapshot.chunked import ChunkedBody
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.server import (

@@ -26,31 +26,28 @@ from bao_backup.adapters.storage.azure.identity import (
     StorageAccount,
     choose_account,
 )
-from bao_backup.adapters.storage.azure.listing import blobs_query, read_blobs
-from bao_backup.adapters.storage.azure.tiers import AzureTiers
+from bao_backup.adapters.storage.azure.listing import AzureTiers, blobs_query, read_blobs
 from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCredentials
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import (
     DEAD_URL,
+    call_with_retries,
     checked_authorities,
     client_options,
     refuse_variables,
     retry_options,
 )
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
-from bao_backup.adapters.storage.http.retry import call_with_retries
-from bao_backup.adapters.storage.http.xml import read_xml
+from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for, read_xml
 from bao_backup.adapters.storage.object_store.pages import ListingPage
 from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
-from bao_backup.core.schedule.expiry import Credential, Expiry, expiry_of
+from bao_backup.core.schedule.credential_expiry import Credential, Expiry, expiry_of
 from bao_backup.core.storage.facts import StoreFacts, UnknownFact
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.options import LockMode
 from bao_backup.core.storage.providers.azure import AZURE
-from bao_backup.core.storage.settings import check_kept
+from bao_backup.core.storage.settings import LockMode, check_kept
 from bao_backup.net.client import Client
 from bao_backup.net.tls import trusting
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
-from bao_backup.adapters.storage.errors.signs import SignMeaning
+from bao_backup.adapters.storage.errors.patterns import SignMeaning
 from bao_backup.core.errors.storage import StorageError
 
 

@@ -8,8 +8,7 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from bao_backup.adapters.storage.errors.codes import CodeRow
-from bao_backup.adapters.storage.errors.details import clock_words
-from bao_backup.adapters.storage.errors.signs import CLOCK, SignMeaning
+from bao_backup.adapters.storage.errors.patterns import CLOCK, SignMeaning, clock_words
 from bao_backup.adapters.storage.errors.translate import MAX_DETAILS, Translator
 from bao_backup.adapters.storage.http.request import HttpAnswer
 from bao_backup.core.errors.storage import (

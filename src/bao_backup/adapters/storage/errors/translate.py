@@ -16,8 +16,7 @@ from typing import NamedTuple
 from obstore import exceptions
 
 from bao_backup.adapters.storage.errors.codes import NO_STORE, StoreErrors, find_row
-from bao_backup.adapters.storage.errors.details import clock_words, permission_of, region_of
-from bao_backup.adapters.storage.errors.signs import (
+from bao_backup.adapters.storage.errors.patterns import (
     BY_CLASS,
     BY_STATUS,
     BY_WORDS,
@@ -36,6 +35,9 @@ from bao_backup.adapters.storage.errors.signs import (
     WITH_UNKNOWN_CODE,
     WITHOUT_BODY,
     SignMeaning,
+    clock_words,
+    permission_of,
+    region_of,
 )
 from bao_backup.adapters.storage.http.request import PROXY_HINT
 from bao_backup.core.errors.base import BaoBackupError, InternalError

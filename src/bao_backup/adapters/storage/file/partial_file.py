@@ -2,6 +2,8 @@
 
 The lock, flock(2), shows whether the writer still lives: the kernel releases it when the process ends, even
 by SIGKILL. So abandoned files are recognised without a timeout.
+
+The system calls for partial files. Their results depend on the file system, and on other programs.
 """
 
 from __future__ import annotations
@@ -13,9 +15,9 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from enum import Enum
+from typing import NamedTuple
 
 from bao_backup.adapters.storage.file.disk import FILE_MODE
-from bao_backup.adapters.storage.file.system_calls import SYSTEM, SystemCalls
 from bao_backup.ownership import hand_over
 
 _NAME = re.compile(r"\.bao-backup-[0-9a-f]{16}\.partial")
@@ -25,6 +27,19 @@ _NO_LOCKS = (errno.ENOLCK, errno.ENOTSUP, errno.ENOSYS, errno.EINVAL)
 _NO_LINKS = (errno.EPERM, errno.ENOTSUP, errno.ENOSYS, errno.EMLINK)
 #: After this many bytes, the kernel is told to start writing them to the disk.
 _WRITE_BEHIND = 16 << 20
+
+
+class SystemCalls(NamedTuple):
+    """Python's functions for these calls. Tests pass others, to simulate file systems."""
+
+    open: Callable[..., int] = os.open
+    write: Callable[[int, memoryview], int] = os.write
+    link: Callable[..., None] = os.link
+    unlink: Callable[..., None] = os.unlink
+    flock: Callable[[int, int], None] = fcntl.flock
+
+
+SYSTEM = SystemCalls()
 
 
 class _PartialFileLock(Enum):

@@ -13,12 +13,13 @@ from datetime import UTC, datetime
 
 from bao_backup.adapters.storage.file.disk import Disk, FolderEntry
 from bao_backup.adapters.storage.file.partial_file import (
+    SYSTEM,
     PartialFile,
+    SystemCalls,
     is_partial,
     remove_if_dead,
     unlink_expected,
 )
-from bao_backup.adapters.storage.file.system_calls import SYSTEM, SystemCalls
 from bao_backup.adapters.storage.object_store.chunks import close
 from bao_backup.core.catalog.names import is_object_name
 from bao_backup.core.errors.configuration import ConfigurationError

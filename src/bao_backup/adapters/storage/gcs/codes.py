@@ -8,9 +8,9 @@ Credentials API". The JSON API is only used for uploads, so its "not found" mean
 from __future__ import annotations
 
 from bao_backup.adapters.storage.errors import identity
-from bao_backup.adapters.storage.errors import signs as m
+from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows
-from bao_backup.adapters.storage.errors.signs import SignMeaning
+from bao_backup.adapters.storage.errors.patterns import SignMeaning
 from bao_backup.adapters.storage.s3.codes import STORE as S3_STORE
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageDeniedError, StorageLoginError

@@ -125,7 +125,7 @@ def _parts(url: str) -> SplitResult:
 def _of_amazon(source: CredentialSource, environment: Mapping[str, str], doing: str) -> AmazonToken:
     """Use the AWS identity by the rules of `s3.identity`, with the URL of this configuration."""
     # Loaded late: identities of one cloud for another are rare.
-    from bao_backup.adapters.storage.s3.addresses import instance_service  # noqa: PLC0415
+    from bao_backup.adapters.storage.s3.endpoints import instance_service  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.identity import choose_identity  # noqa: PLC0415
 
     region = environment.get("AWS_REGION", "").strip() or environment.get("AWS_DEFAULT_REGION", "").strip()

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from bao_backup.adapters.storage.gcs.reader import BucketReader
+from bao_backup.adapters.storage.gcs.client import BucketReader
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.values import prepare_for_threads

@@ -10,7 +10,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from bao_backup.adapters.storage.gcs.reader import BucketReader
+from bao_backup.adapters.storage.gcs.client import BucketReader
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.errors.storage import StorageError
 

@@ -18,10 +18,10 @@ from bao_backup.adapters.storage.adapter import StoreAdapter
 from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCredentials
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.gcs.client import BucketReader
 from bao_backup.adapters.storage.gcs.codes import STORE
 from bao_backup.adapters.storage.gcs.holds import exempt
 from bao_backup.adapters.storage.gcs.identity import Identity, choose_identity
-from bao_backup.adapters.storage.gcs.reader import BucketReader
 from bao_backup.adapters.storage.gcs.token_services import METADATA_SCOPE, GoogleCredentialProvider, fetch
 from bao_backup.adapters.storage.gcs.uploads import LARGEST, CreatedObject, GcsUploads
 from bao_backup.adapters.storage.http.connection import (
@@ -31,10 +31,9 @@ from bao_backup.adapters.storage.http.connection import (
     retry_options,
     split_endpoint,
 )
-from bao_backup.adapters.storage.http.request import client_for
-from bao_backup.adapters.storage.http.xml import read_xml
+from bao_backup.adapters.storage.http.request import client_for, read_xml
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
-from bao_backup.adapters.storage.object_store.lost_answers import write_once
+from bao_backup.adapters.storage.object_store.conditional_writes import write_once
 from bao_backup.adapters.storage.object_store.pages import ListingPage, page_query, read_page
 from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
 from bao_backup.core.documents.target import Target

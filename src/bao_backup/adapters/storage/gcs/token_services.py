@@ -17,6 +17,7 @@ from bao_backup.adapters.storage.credentials.transport import Transport, none_fo
 from bao_backup.adapters.storage.credentials.user_login import using
 from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.identity import refused
+from bao_backup.adapters.storage.gcs.auth_transport import GoogleRequest
 from bao_backup.adapters.storage.gcs.codes import NOT_GIVEN, TOKEN_SERVICE
 from bao_backup.adapters.storage.gcs.identity import (
     REMEDY,
@@ -26,7 +27,6 @@ from bao_backup.adapters.storage.gcs.identity import (
     Machine,
     ServiceAccount,
 )
-from bao_backup.adapters.storage.gcs.request import GoogleRequest
 from bao_backup.adapters.storage.http.request import HttpAnswer
 from bao_backup.core.errors.storage import StorageError, StorageLoginError
 

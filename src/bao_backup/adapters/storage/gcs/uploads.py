@@ -3,6 +3,10 @@
 A resumable upload becomes an object only after its last part. After a broken connection, the service reports
 how many bytes it has. Source: Cloud Storage documentation, "Resumable uploads" and "Perform resumable
 uploads".
+
+Splits and formats the bytes of objects for uploads to Google Cloud Storage.
+
+Source: Cloud Storage documentation, "Perform resumable uploads" and "Upload objects".
 """
 
 from __future__ import annotations
@@ -23,16 +27,15 @@ from urllib.parse import parse_qs, quote, urlsplit
 import msgspec
 
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.gcs.parts import QUANTUM, UploadPart, multipart, parts
 from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvider
+from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
-from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
 from bao_backup.core.storage.objects import Stored
-from bao_backup.core.storage.options import LockMode
+from bao_backup.core.storage.settings import LockMode
 from bao_backup.core.values import prepare_for_threads
 from bao_backup.net.client import Client
 
@@ -47,6 +50,9 @@ _LOCK_HINT = (
 )
 
 _RANGE = re.compile(r"bytes=0-(\d+)")
+
+#: All parts but the last are multiples of this many bytes.
+QUANTUM = 256 * 1024
 
 
 class ObjectRetention(msgspec.Struct, rename="camel"):
@@ -293,3 +299,54 @@ class GcsUploads:
 
 def _base64(digest: bytes) -> str:
     return base64.b64encode(digest).decode()
+
+
+class UploadPart(NamedTuple):
+    """A part of an object, with its offset. `last` marks the last part."""
+
+    body: bytes
+    offset: int
+    last: bool
+
+    @property
+    def end(self) -> int:
+        """The offset after its last byte."""
+        return self.offset + len(self.body)
+
+
+def parts(chunks: Iterator[bytes], size: int) -> Iterator[UploadPart]:
+    """Split chunks into parts of `size` bytes. The last part has the rest, and may be empty."""
+    waiting: list[bytes] = []
+    offset = length = 0
+    for chunk in chunks:
+        rest = chunk
+        # A part is only complete if more data follows: otherwise it is the last one.
+        while length + len(rest) > size:
+            room = size - length
+            waiting.append(rest[:room])
+            rest = rest[room:]
+            yield UploadPart(_joined(waiting), offset, last=False)
+            offset, length = offset + size, 0
+        waiting.append(rest)
+        length += len(rest)
+    yield UploadPart(_joined(waiting), offset, last=True)
+
+
+def _joined(waiting: list[bytes]) -> bytes:
+    """Join the pieces, and release them while copying, since a part is large."""
+    body = b"".join(waiting)
+    waiting.clear()
+    return body
+
+
+def multipart(boundary: str, about: bytes, body: bytes) -> bytes:
+    """Encode metadata and object in one body (Cloud Storage documentation, "Upload objects")."""
+    return b"".join(
+        (
+            f"--{boundary}\r\nContent-Type: application/json\r\n\r\n".encode(),
+            about,
+            f"\r\n--{boundary}\r\nContent-Type: application/octet-stream\r\n\r\n".encode(),
+            body,
+            f"\r\n--{boundary}--\r\n".encode(),
+        )
+    )

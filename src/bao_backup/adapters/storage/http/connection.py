@@ -1,16 +1,21 @@
-"""The options for connections to stores: URL, trusted CAs, timeouts and retries."""
+"""The options for connections to stores: URL, trusted CAs, timeouts and retries.
+
+Retries requests to a store after temporary failures: our own, and those that the library gives up.
+"""
 
 from __future__ import annotations
 
+import random
 import ssl
-from collections.abc import Mapping
+import time
+from collections.abc import Callable, Mapping
 from datetime import timedelta
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
-from bao_backup.adapters.storage.http.retry import LONGEST
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import StorageError
 from bao_backup.core.plain_http import is_exposed
 from bao_backup.net.proxy import proxy_for
 
@@ -26,6 +31,10 @@ DEAD_URL = "http://127.0.0.1:9"
 NOWHERE = "http://127.0.0.1:1"
 #: Seconds for which a signed request can be sent again. Stores accept it for 15 minutes.
 SIGNATURE_LIFE = 600
+
+T = TypeVar("T")
+#: The longest pause between attempts, in seconds. The library has the same.
+LONGEST = 15.0
 
 
 def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
@@ -136,3 +145,30 @@ def checked_authorities(authorities: str, doing: str) -> str:
         except (ssl.SSLError, ValueError) as error:
             raise ConfigurationError(doing, "no valid PEM certificate was found") from error
     return authorities
+
+
+def call_with_retries(
+    act: Callable[[], T],
+    target: Target,
+    wait: Callable[[float], None] = time.sleep,
+    now: Callable[[], float] = time.monotonic,
+) -> T:
+    """Call `act`, and retry it after transient errors, as often and as long as the target allows.
+
+    The time counts from the first failure, so that a request that timed out is retried, too. Retries that
+    `act` made by itself count, and the last error has the number of all. The pauses are doubled, with a
+    random reduction of up to one half, so that many clients do not retry together.
+    """
+    first_failure, retries = now() + target.request_timeout_seconds, 0
+    while True:
+        try:
+            return act()
+        except StorageError as error:
+            first_failure = min(first_failure, now())
+            retries += error.retries
+            late = now() >= first_failure + target.retry_timeout_seconds
+            if not error.transient or retries >= target.max_retries or late:
+                error.retries = retries
+                raise
+        wait(min(LONGEST, target.first_retry_pause * 2**retries) * random.uniform(0.5, 1.0))  # noqa: S311
+        retries += 1

@@ -1,10 +1,14 @@
-"""Sends one HTTP request without the storage library. Returns the answer for every status."""
+"""Sends one HTTP request without the storage library. Returns the answer for every status.
+
+Reads XML answers without their namespaces, because these differ between stores.
+"""
 
 from __future__ import annotations
 
 import ssl
 from collections.abc import Callable, Mapping
 from http.client import HTTPException
+from xml.etree import ElementTree as ET
 
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import (
@@ -49,3 +53,22 @@ def ask(
             kind = StorageUnavailableError
         hint = PROXY_HINT if error.proxy else None
         raise kind(doing, str(error), hint=hint, details=str(error.cause)) from error.cause
+
+
+def read_xml(body: bytes) -> ET.Element:
+    """Parse an answer and drop its namespaces. An empty answer gives an empty element.
+
+    Raises ValueError if it is not XML, or a web page.
+    """
+    if not body.strip():
+        return ET.Element("Nothing")
+    try:
+        # expat limits the expansion of entities since 2.4.
+        root = ET.fromstring(body)  # noqa: S314
+    except ET.ParseError as error:
+        raise ValueError(f"the response is not XML ({error})") from error
+    for element in root.iter():
+        element.tag = element.tag.rpartition("}")[2]
+    if root.tag.lower() == "html":
+        raise ValueError("the response is an HTML page")
+    return root

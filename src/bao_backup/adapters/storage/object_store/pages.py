@@ -13,7 +13,7 @@ from typing import NamedTuple
 from urllib.parse import unquote_plus
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.object_store.small_objects import read_etag
+from bao_backup.adapters.storage.object_store.conditional_writes import read_etag
 from bao_backup.core.bounds import bounded_size, bounded_time
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.storage import StorageError

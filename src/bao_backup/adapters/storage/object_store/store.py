@@ -13,13 +13,17 @@ from msgspec.structs import replace
 from obstore.exceptions import InvalidPathError
 
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.connection import NOWHERE
-from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.http.connection import NOWHERE, call_with_retries
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
-from bao_backup.adapters.storage.object_store.lost_answers import find_arrived, write_once
-from bao_backup.adapters.storage.object_store.object_reading import ObjectReading
+from bao_backup.adapters.storage.object_store.conditional_writes import (
+    ObjectOptions,
+    SmallObjects,
+    find_arrived,
+    read_etag,
+    write_once,
+)
+from bao_backup.adapters.storage.object_store.download import ObjectReading
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_after, list_pages
-from bao_backup.adapters.storage.object_store.small_objects import ObjectOptions, SmallObjects, read_etag
 from bao_backup.adapters.storage.object_store.tiers import Exempt, Tiers, with_thaw_command
 from bao_backup.core.catalog.names import BACKUP_SUFFIXES
 from bao_backup.core.documents.target import Target

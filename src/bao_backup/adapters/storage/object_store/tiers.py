@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Protocol
 from xml.etree import ElementTree as ET
 
-from bao_backup.core.catalog.attestation import AttestationKind
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.catalog.names import SNAPSHOT_SUFFIX, parse_attestation_key, receipt_key, stored_key
 from bao_backup.core.errors.storage import ObjectArchivedError, StorageError
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, PINNED

@@ -9,9 +9,9 @@ documentation, "Error codes". Backblaze B2 has no code for a lock: it answers Ac
 from __future__ import annotations
 
 from bao_backup.adapters.storage.errors import identity
-from bao_backup.adapters.storage.errors import signs as m
+from bao_backup.adapters.storage.errors import patterns as m
 from bao_backup.adapters.storage.errors.codes import CodeRow, StoreErrors, row, rows
-from bao_backup.adapters.storage.errors.signs import SignMeaning
+from bao_backup.adapters.storage.errors.patterns import SignMeaning
 from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import (
     StorageDeniedError,

@@ -15,7 +15,7 @@ from xml.sax.saxutils import escape
 
 from bao_backup.adapters.storage.errors.codes import find_row
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.object_store.delete_many import delete_each
 from bao_backup.adapters.storage.s3.codes import STORE
 from bao_backup.adapters.storage.s3.locks import Locks, refuse_locked

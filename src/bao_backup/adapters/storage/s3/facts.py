@@ -9,8 +9,8 @@ from __future__ import annotations
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.http.request import HttpAnswer
-from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.s3.requests import S3Requests
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from bao_backup.adapters.storage.credentials.user_login import has_file, home_file, is_allowed
-from bao_backup.adapters.storage.s3.addresses import (
+from bao_backup.adapters.storage.s3.endpoints import (
     TokenService,
     container_service,
     instance_service,

@@ -14,7 +14,7 @@ import threading
 from datetime import UTC, datetime
 from xml.etree import ElementTree as ET
 
-from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests
 from bao_backup.core.bounds import bounded_time
 from bao_backup.core.documents.target import Target

@@ -1,14 +1,21 @@
-"""Opens a bucket on Amazon S3 or a compatible store, from a target and credentials."""
+"""Opens a bucket on Amazon S3 or a compatible store, from a target and credentials.
+
+Chooses between a target's default region and the region of its credentials.
+
+The CRD writes us-east-1 into each document without a region, so that value says nothing. But AWS_REGION may
+be the pod's region, and not the bucket's. So the store decides.
+"""
 
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 from functools import cache, partial
-from typing import TYPE_CHECKING, cast
+from typing import TYPE_CHECKING, Any, cast
 
 from msgspec.structs import replace
 from obstore.store import S3Store
@@ -19,16 +26,15 @@ from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCreden
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.http.connection import (
     DEAD_URL,
+    call_with_retries,
     client_options,
     retry_options,
     split_endpoint,
 )
-from bao_backup.adapters.storage.http.retry import call_with_retries
 from bao_backup.adapters.storage.object_store.pages import SHORT_PAGE, ListingPage, page_query, read_page
 from bao_backup.adapters.storage.object_store.store import CloudStore, ObjectStoreHandle
-from bao_backup.adapters.storage.s3.addresses import STS_ENDPOINT, bucket_url
 from bao_backup.adapters.storage.s3.codes import STORE, ChecksumRequiredError
-from bao_backup.adapters.storage.s3.endpoints import amazon_url
+from bao_backup.adapters.storage.s3.endpoints import STS_ENDPOINT, amazon_url, bucket_url
 from bao_backup.adapters.storage.s3.identity import (
     Identity,
     IssuedKeys,
@@ -38,7 +44,6 @@ from bao_backup.adapters.storage.s3.identity import (
 )
 from bao_backup.adapters.storage.s3.locks import Locks, expects_locks
 from bao_backup.adapters.storage.s3.part_checksums import cheaper_client
-from bao_backup.adapters.storage.s3.region import EitherRegion, named_region
 from bao_backup.adapters.storage.s3.requests import Bucket, S3Requests
 from bao_backup.adapters.storage.s3.settings import authorities_of, region_of_profile, with_settings
 from bao_backup.adapters.storage.s3.tiers import S3Tiers
@@ -47,7 +52,7 @@ from bao_backup.core.bounds import bounded_time
 from bao_backup.core.documents.provider_options import S3Options
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.storage import StorageDeniedError, StorageError, StorageRegionError
 from bao_backup.core.storage.facts import StoreFacts
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
@@ -59,6 +64,9 @@ if TYPE_CHECKING:
     from obstore.store import S3Config, S3Credential
 
     from bao_backup.adapters.storage.s3.deletes import Deletes
+
+#: A folder without objects.
+_PROBE = ".bao-backup-region"
 
 
 class S3CredentialProvider(CredentialCache[IssuedKeys]):
@@ -303,3 +311,42 @@ def _login_in_words(target: Target, credentials: Mapping[str, str], doing: str) 
 
 
 ADAPTER = StoreAdapter(open_s3, _login_in_words)
+
+
+def named_region(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
+    """The region of the Secret, or else of the environment. Empty if neither has one."""
+    named = (credentials.get("region"), environment.get("AWS_REGION"), environment.get("AWS_DEFAULT_REGION"))
+    return next((region.strip() for region in named if region and region.strip()), "")
+
+
+class EitherRegion:
+    """Stands for `preferred`, or for `default` if the bucket responds only there. Asks at the first use."""
+
+    def __init__(self, preferred: Store, default: Store) -> None:
+        self.location = preferred.location
+        self._stores = (preferred, default)
+        self._chosen: Store | None = None
+        self._choosing = threading.Lock()
+
+    def __getattr__(self, name: str) -> Any:
+        with self._choosing:
+            if self._chosen is None:
+                self._chosen = _choose(*self._stores)
+        return getattr(self._chosen, name)
+
+
+def _choose(preferred: Store, default: Store) -> Store:
+    """If neither responds, the one whose error tells more than that its region is wrong."""
+    error = _failure(preferred)
+    if error is None:
+        return preferred
+    return default if isinstance(error, StorageRegionError) or _failure(default) is None else preferred
+
+
+def _failure(store: Store) -> StorageError | None:
+    """None if the bucket accepts the signature. Stores check the region before the rights."""
+    try:
+        next(store.list_tiers(_PROBE), None)
+    except StorageError as error:
+        return None if isinstance(error, StorageDeniedError) else error
+    return None

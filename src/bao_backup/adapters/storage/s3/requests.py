@@ -9,8 +9,7 @@ from urllib.parse import quote, urlsplit
 from xml.etree import ElementTree as ET
 
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
-from bao_backup.adapters.storage.http.xml import read_xml
+from bao_backup.adapters.storage.http.request import HttpAnswer, ask, read_xml
 from bao_backup.adapters.storage.s3.identity import Keys
 from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.core.errors.storage import StorageError

@@ -15,7 +15,7 @@ from xml.etree import ElementTree as ET
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.storage.http.retry import call_with_retries
+from bao_backup.adapters.storage.http.connection import call_with_retries
 from bao_backup.adapters.storage.object_store.pages import ListingPage, list_pages, page_query, read_page
 from bao_backup.adapters.storage.object_store.tiers import retag
 from bao_backup.adapters.storage.s3.requests import NAMESPACE, S3Requests

@@ -5,16 +5,16 @@ from __future__ import annotations
 from datetime import UTC, datetime
 
 from bao_backup.cli.selection.target import SelectedBackups
+from bao_backup.core.attestations.opened import OpenedBackup
 from bao_backup.core.catalog.backups import KeysState
-from bao_backup.core.catalog.levels import Level
 from bao_backup.core.catalog.names import short_name
-from bao_backup.core.catalog.opened import OpenedBackup
 from bao_backup.core.catalog.selection import Selection
 from bao_backup.core.errors.storage import ObjectArchivedError
 from bao_backup.core.snapshot.contents import Inventory
 from bao_backup.core.text import age_in_words, time_in_words
-from bao_backup.flows.catalog.key_proof import find_last_opening, judge_keys
-from bao_backup.flows.catalog.read import read_receipt
+from bao_backup.core.verify.levels import Level
+from bao_backup.flows.attestations.key_proof import find_last_opening, judge_keys
+from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import print_json, print_message, print_table
 
 #: The digits of a generation that are printed. They are enough to distinguish generations.

@@ -9,8 +9,8 @@ import click
 from bao_backup import __version__
 from bao_backup.adapters.system import SystemClock
 from bao_backup.cli.selection.snapshot import Opening, OpenSnapshot, opening_options, write_statement
-from bao_backup.core.catalog.attestation import AttestationKind
-from bao_backup.core.catalog.opened import OpenedBackup
+from bao_backup.core.attestations.opened import OpenedBackup
+from bao_backup.core.attestations.statement import AttestationKind
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.flows.barrier.prove import ProvenBackup, prove, raise_if_unreadable
 from bao_backup.terminal.output import output_option, print_json, print_message, print_pairs

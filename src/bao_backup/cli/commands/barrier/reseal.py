@@ -27,8 +27,8 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.flows.barrier.prove import ProvenBackup
 from bao_backup.flows.barrier.reseal import ResealedArchive, prove_all, recipients_of_copy, reseal, store_copy
 from bao_backup.flows.barrier.unseal import unseal
-from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.transfer.writer import SnapshotWriter
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.terminal.output import output_option, print_message, print_result
 
 EPILOG = """\b

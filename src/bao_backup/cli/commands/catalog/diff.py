@@ -13,9 +13,9 @@ from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
 from bao_backup.core.snapshot.inventory_change import AreaChange, area_changes, part_changes
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.core.values import Value
-from bao_backup.flows.catalog.reading import read_contents
-from bao_backup.flows.catalog.source import SnapshotSource
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.reader import read_contents
+from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.terminal.output import (
     output_option,
     print_json,

@@ -7,15 +7,15 @@ from contextlib import ExitStack
 import click
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.commands.catalog.catalogue import print_contents
+from bao_backup.cli.commands.catalog.list import print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.encryption import identity_option
 from bao_backup.cli.selection.snapshot import Snapshots
 from bao_backup.core.snapshot.contents import Contents
 from bao_backup.core.snapshot.reader import ArchiveReader
 from bao_backup.core.text import size_in_words
-from bao_backup.flows.catalog.reading import read_contents
 from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.reader import read_contents
 from bao_backup.terminal.key_list import KeyList
 from bao_backup.terminal.output import output_option, print_json, print_pairs, quiet_option, write_out
 from bao_backup.terminal.progress import reporter_for

@@ -9,25 +9,33 @@ import click
 import msgspec
 
 from bao_backup.cli.commands.barrier.key_generations import keys_in_words
-from bao_backup.cli.commands.catalog.catalogue import key_argument, print_contents
+from bao_backup.cli.commands.catalog.list import key_argument, print_contents
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.target import (
     SelectedBackups,
     select_backups,
 )
 from bao_backup.core.catalog.backups import FOREVER, StoredBackup, VerifyLevel
-from bao_backup.core.catalog.holds import MARKS, RELEASES, Hold, HoldKind, Release, is_held_by, marked_backups
-from bao_backup.core.catalog.levels import Level
 from bao_backup.core.catalog.names import named_statements, short_name
 from bao_backup.core.catalog.receipt import Receipt
 from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
 from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.retention.holds import (
+    MARKS,
+    RELEASES,
+    Hold,
+    HoldKind,
+    Release,
+    is_held_by,
+    marked_backups,
+)
 from bao_backup.core.text import duration_in_words, size_in_words, time_in_words
+from bao_backup.core.verify.levels import Level
+from bao_backup.flows.attestations.key_proof import find_last_opening
+from bao_backup.flows.attestations.signatures import describe_previous, signer_of
 from bao_backup.flows.catalog.find import LATEST
-from bao_backup.flows.catalog.holds.read import holds_of, read_release
-from bao_backup.flows.catalog.key_proof import find_last_opening
-from bao_backup.flows.catalog.read import read_receipt
-from bao_backup.flows.catalog.signatures import describe_previous, signer_of
+from bao_backup.flows.retention.holds import holds_of, read_release
+from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import (
     output_option,
     print_json,

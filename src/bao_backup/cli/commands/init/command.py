@@ -11,8 +11,14 @@ import click
 import yaml
 from msgspec.structs import replace
 
-from bao_backup.cli.commands.init.answers import (
+from bao_backup.cli.commands.init.files import NewFiles
+from bao_backup.cli.commands.init.login import METHODS, LoginQuestion, secret_of
+from bao_backup.cli.commands.init.questions import (
+    COUNT,
+    DOING,
     NAME,
+    Questions,
+    ask_receivers,
     format_document,
     missing_keys,
     next_slots,
@@ -20,13 +26,9 @@ from bao_backup.cli.commands.init.answers import (
     try_server,
     try_target,
 )
-from bao_backup.cli.commands.init.files import NewFiles
-from bao_backup.cli.commands.init.login import METHODS, LoginQuestion, secret_of
-from bao_backup.cli.commands.init.questions import COUNT, DOING, Questions
-from bao_backup.cli.commands.init.receiver import ask_receivers
 from bao_backup.cli.selection.cluster import verbose_option
-from bao_backup.cli.selection.server import ServerOptions, select_connection, server_options
-from bao_backup.cli.selection.typed_target import target_url_of
+from bao_backup.cli.selection.server_options import ServerOptions, select_connection, server_options
+from bao_backup.cli.selection.target_url import target_url_of
 from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
 from bao_backup.core.documents.connection import ConnectionSpec
@@ -34,8 +36,8 @@ from bao_backup.core.documents.target import SecretName
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.notify.receivers import SECRET
 from bao_backup.core.policies.from_document import request_of_document
+from bao_backup.core.policies.openbao import rules, to_hcl
 from bao_backup.core.policies.request import Accounts, Purpose
-from bao_backup.core.policies.server import rules, to_hcl
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.storage.settings import find_credentials
 from bao_backup.terminal.confirm import is_terminal

@@ -10,8 +10,8 @@ from pathlib import Path
 from bao_backup.adapters.openbao.login import read_token
 from bao_backup.cli.commands.init.files import NewFiles
 from bao_backup.cli.commands.init.questions import DOING, Questions
-from bao_backup.cli.selection.server import ServerOptions, select_login
-from bao_backup.core.check.server import judge_login, judge_token
+from bao_backup.cli.selection.server_options import ServerOptions, select_login
+from bao_backup.core.check.server_checks import judge_login, judge_token
 from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.errors.configuration import ConfigurationError

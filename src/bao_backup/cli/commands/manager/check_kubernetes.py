@@ -9,24 +9,24 @@ from datetime import UTC, datetime
 from bao_backup.adapters.kubernetes.api.client import CLUSTER_KINDS, RESTORE_KINDS, KubernetesApi
 from bao_backup.adapters.kubernetes.api.options import DEFAULT_AUDIENCE
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reading import (
+from bao_backup.adapters.kubernetes.cache.discovery import (
+    foreign_policies,
+    read_definition,
+    running_operators,
+)
+from bao_backup.adapters.kubernetes.cache.reader import (
     find_cluster,
     find_named,
     list_clusters,
     served_groups,
 )
-from bao_backup.adapters.kubernetes.cache.surroundings import (
-    foreign_policies,
-    read_definition,
-    running_operators,
-)
-from bao_backup.adapters.kubernetes.runtime.outside import read_fleet, read_manager_of
+from bao_backup.adapters.kubernetes.runtime.remote_health import read_fleet, read_manager_of
 from bao_backup.cli.commands.manager.on_kubernetes import with_api
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.core.admission.allowlist import Allowlist
 from bao_backup.core.check import installation
 from bao_backup.core.check.report import CheckLine, CheckReport, failed, not_permitted, skipped
-from bao_backup.core.documents.groups import GROUPS
+from bao_backup.core.documents.api_groups import GROUPS
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesMissingError
 from bao_backup.core.reconcile.backup.observed import Observed

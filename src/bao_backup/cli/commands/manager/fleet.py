@@ -9,9 +9,9 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
-from bao_backup.adapters.local.exclusive import manager_runs
-from bao_backup.adapters.local.published import PublishedFindings, published_options
-from bao_backup.cli.commands.manager.state import open_state
+from bao_backup.adapters.local.locks import manager_runs
+from bao_backup.adapters.local.manager_files import PublishedFindings, published_options
+from bao_backup.cli.commands.manager.database import open_state
 from bao_backup.cli.remedies import RemedyCompleter, path_options
 from bao_backup.cli.selection.manager import ManagerSelection, load
 from bao_backup.core.documents.cluster import OpenBaoCluster, parse_cluster
@@ -45,7 +45,7 @@ def local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
 def kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) -> Fleet:
     """The health of the operators, and of the clusters in these namespaces, or in all."""
     there = load("bao_backup.cli.commands.manager.on_kubernetes")
-    outside = load("bao_backup.adapters.kubernetes.runtime.outside")
+    outside = load("bao_backup.adapters.kubernetes.runtime.remote_health")
     fleet: Fleet = there.with_api(
         manager, lambda api: outside.read_fleet(api, namespaces, datetime.now(UTC), manager.helm_options)
     )

@@ -23,20 +23,20 @@ from bao_backup.cli.program import as_our_error
 from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
-from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.catalog.unmanaged import retirement_hint
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import DeadlineError, one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.health.finding import Code, Finding, Severity, worst_of
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.target import SeenTarget, findings_across
+from bao_backup.core.health.targets import SeenTarget, findings_across
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import age_in_words, count_in_words
 from bao_backup.core.values import Value
-from bao_backup.flows.catalog.concurrent import concurrently
 from bao_backup.flows.catalog.unmanaged import cluster_id_of
+from bao_backup.flows.storage.read import concurrently
 from bao_backup.ports import Store
 from bao_backup.terminal.output import discard_output, output_option, print_error, print_result
 

@@ -22,18 +22,17 @@ from bao_backup.cli.selection.cluster import (
 from bao_backup.cli.selection.target import select_every_cluster
 from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageUnreachableError
-from bao_backup.core.health.copies import of_doubtful_size
-from bao_backup.core.health.target import SeenTarget
+from bao_backup.core.health.targets import SeenTarget, of_doubtful_size
 from bao_backup.core.resolve.local import settings_from_document
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import document_at
-from bao_backup.executor.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 from bao_backup.flows.catalog.find import find_newest
-from bao_backup.flows.catalog.holds.read import describe_fork, describe_loss
-from bao_backup.flows.catalog.sizes import find_wrong_sizes
+from bao_backup.flows.retention.holds import describe_fork, describe_loss
+from bao_backup.flows.verify.sizes import find_wrong_sizes
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
 

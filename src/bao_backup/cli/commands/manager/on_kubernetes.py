@@ -19,9 +19,9 @@ from bao_backup.adapters.kubernetes.api.connection import (
     login_by_program,
     open_client,
 )
-from bao_backup.adapters.kubernetes.api.names import GATE, GATE_ENDED, TRIGGER
+from bao_backup.adapters.kubernetes.api.objects import GATE, GATE_ENDED, TRIGGER
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reading import (
+from bao_backup.adapters.kubernetes.cache.reader import (
     describe_run,
     find_cluster,
     find_named,
@@ -29,9 +29,9 @@ from bao_backup.adapters.kubernetes.cache.reading import (
     list_restores,
 )
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
-from bao_backup.adapters.kubernetes.runtime.outside import read_manager_of
+from bao_backup.adapters.kubernetes.runtime.remote_health import read_manager_of
 from bao_backup.adapters.local.events import EventRow
-from bao_backup.cli.commands.manager.requested import RequestPrinter
+from bao_backup.cli.commands.manager.trigger_output import RequestPrinter
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.core.check.installation import missing_role_error
 from bao_backup.core.documents.status import Attempt
@@ -44,9 +44,8 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesMissingError,
     KubernetesUnreachableError,
 )
-from bao_backup.core.health.installation import ROLE_MISSING, UNINSTALLED
-from bao_backup.core.health.manager import ROLE_REMEDY
-from bao_backup.core.reconcile.backup.pending_pods import pending_pods
+from bao_backup.core.health.manager import ROLE_MISSING, ROLE_REMEDY, UNINSTALLED
+from bao_backup.core.reconcile.backup.conditions import pending_pods
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.request import (
     WITH_GATE,

@@ -1,36 +1,41 @@
-"""`bao-backup status`: the state of all clusters, from the embedded manager's database or from Kubernetes."""
+"""`bao-backup status`: the state of all clusters, from the embedded manager's database or from Kubernetes.
+
+Shows a command's answer again and again, for `--watch`.
+"""
 
 from __future__ import annotations
 
-from contextlib import closing
+import time
+from collections.abc import Callable
+from contextlib import closing, suppress
 from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, TypeVar
 
 import click
 
 from bao_backup.adapters.local.clusters import Clusters, ClusterState
 from bao_backup.adapters.local.database import Database
 from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.exclusive import manager_runs
+from bao_backup.adapters.local.locks import manager_runs
+from bao_backup.cli.commands.manager.database import open_state
 from bao_backup.cli.commands.manager.fleet import completer_for, kubernetes_fleet, local_fleet
-from bao_backup.cli.commands.manager.state import open_state
-from bao_backup.cli.commands.manager.watch import keep_showing
 from bao_backup.cli.remedies import RemedyCompleter
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
 from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import BackupStatus, OperationLock
+from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import Fleet
-from bao_backup.core.health.installation import lacks_role
+from bao_backup.core.health.manager import lacks_role
 from bao_backup.core.health.state import TargetState, state_of, targets_of
-from bao_backup.core.reconcile.backup.pending_pods import pending_pods
+from bao_backup.core.reconcile.backup.conditions import pending_pods
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.core.values import Value
-from bao_backup.terminal.output import output_option, print_json, print_table, terminal_width
+from bao_backup.terminal.output import output_option, print_error, print_json, print_table, terminal_width
 
 #: How long finished restores are shown.
 LATELY = timedelta(days=7)
@@ -45,6 +50,8 @@ Examples:
   bao-backup status --state /var/lib/bao-backup --output json
   bao-backup status --kubernetes --namespace team-a
 """
+
+T = TypeVar("T")
 
 
 class ClusterView(NamedTuple):
@@ -329,3 +336,35 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
         age_in_words(status.next_scheduled_backup, fleet.at),
         "; ".join(why),
     )
+
+
+def keep_showing(
+    look: Callable[[], T],
+    show: Callable[[T], None],
+    substance: Callable[[T], object],
+    *,
+    every: float,
+    redraw: bool,
+) -> None:
+    """Look every few seconds, until Ctrl-C. Only an error of the first look is raised; later ones are shown.
+
+    With `redraw`, each answer replaces the screen. Otherwise it is shown if its `substance` has changed.
+    """
+    answer: T | BaoBackupError = look()
+    shown: object = None
+    with suppress(KeyboardInterrupt):
+        while True:
+            said = answer.message if isinstance(answer, BaoBackupError) else substance(answer)
+            if redraw:
+                click.clear()
+            if redraw or said != shown:
+                if isinstance(answer, BaoBackupError):
+                    print_error(answer)
+                else:
+                    show(answer)
+            shown = said
+            time.sleep(every)
+            try:
+                answer = look()
+            except BaoBackupError as error:
+                answer = error

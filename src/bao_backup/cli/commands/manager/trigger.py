@@ -13,15 +13,15 @@ from bao_backup.adapters.audit_trail import current_user
 from bao_backup.adapters.local.clusters import ClusterRow, Clusters, ClusterState
 from bao_backup.adapters.local.database import Access, Database
 from bao_backup.adapters.local.events import EventRow, Events
-from bao_backup.adapters.local.exclusive import manager_runs
+from bao_backup.adapters.local.locks import manager_runs
 from bao_backup.adapters.local.requests import TriggerRequests
 from bao_backup.adapters.local.run_folder import RunFolder, cluster_folder_name
-from bao_backup.cli.commands.manager.requested import RequestPrinter
-from bao_backup.cli.commands.manager.state import open_state
+from bao_backup.cli.commands.manager.database import open_state
+from bao_backup.cli.commands.manager.trigger_output import RequestPrinter
 from bao_backup.cli.selection.backups import class_option
 from bao_backup.cli.selection.cluster import verbose_option
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
-from bao_backup.cli.selection.waiting import Seconds
+from bao_backup.cli.selection.timeouts import Seconds
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.run.outcome import Result

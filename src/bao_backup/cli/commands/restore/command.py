@@ -12,22 +12,21 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from bao_backup.cli.commands.restore.order import JobOrder, RestoreOrder
+from bao_backup.cli.commands.restore.request import JobOrder, RestoreOrder
 from bao_backup.cli.invocation import Invocation
 from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
-from bao_backup.cli.selection.command_line import check_empty, on_command_line
 from bao_backup.cli.selection.encryption import encrypt_option, identity_option, warn_of_variable
+from bao_backup.cli.selection.explicit_options import check_empty, on_command_line
 from bao_backup.cli.selection.manager import ManagerSelection, load, manager_options, state_option
-from bao_backup.cli.selection.server import allow_insecure_option
-from bao_backup.cli.selection.waiting import retry_policy, wait_option
+from bao_backup.cli.selection.server_options import allow_insecure_option
+from bao_backup.cli.selection.timeouts import retry_policy, wait_option
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.restore.plan import plan_of
+from bao_backup.core.restore.dry_run import plan_of
 from bao_backup.core.restore.settings import VARIABLE
 from bao_backup.core.run.outcome import NOT_CHECKED
 from bao_backup.executor.restore import RestoreOutcome, RestorePorts, run_restore
-from bao_backup.flows.restore.server import RestoreRetryPolicy
-from bao_backup.terminal.brief import BriefReporter
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.terminal.output import (
     discard_output,
     output_option,
@@ -37,6 +36,7 @@ from bao_backup.terminal.output import (
     write_out,
 )
 from bao_backup.terminal.progress import reporter_for
+from bao_backup.terminal.reporter import BriefReporter
 
 if TYPE_CHECKING:  # a Job has no options
     from bao_backup.cli.selection.restore import RestoreChoice
@@ -313,7 +313,7 @@ def _is_job(*, dry_run: bool) -> bool:
 
 def _by_person(source: ClusterSelection, given: dict[str, Any], *, verbose: bool) -> RestoreOrder:
     """The order of a person. Jobs do not load these modules."""
-    from bao_backup.cli.commands.restore.by_person import PersonOrder
+    from bao_backup.cli.commands.restore.interactive import PersonOrder
 
     by_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
     return PersonOrder(

@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Any
 
 from bao_backup.adapters.system import SystemClock
-from bao_backup.cli.selection.advice import advice_for
 from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.lookup import advice_for
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import (
     RestoreChoice,
@@ -17,15 +17,15 @@ from bao_backup.cli.selection.restore import (
     settings_of,
     with_server_of_shell,
 )
-from bao_backup.cli.selection.waiting import retry_policy
+from bao_backup.cli.selection.timeouts import retry_policy
 from bao_backup.core.errors.base import one_line
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.restore.standby_check import Freshness
 from bao_backup.core.restore.standbys import headline, restart_steps
 from bao_backup.executor.restore import RestorePorts, stores_of
-from bao_backup.executor.sources import locate
+from bao_backup.executor.targets.restore_source import locate
 from bao_backup.flows.restore.find_out import find_out as compare
-from bao_backup.flows.restore.server import RestoreRetryPolicy
+from bao_backup.flows.restore.session import RestoreRetryPolicy
 from bao_backup.flows.run_context import RunContext
 from bao_backup.terminal.output import print_json, print_message, write_out
 from bao_backup.terminal.progress import reporter_for

@@ -1,11 +1,19 @@
-"""Which options of `restore` an OpenBaoRestore cannot carry, and why."""
+"""Which options of `restore` an OpenBaoRestore cannot carry, and why.
+
+Fits an OpenBaoRestore to the installed CRD. The OpenBao operator's has fewer fields than ours.
+"""
 
 from __future__ import annotations
 
-from bao_backup.cli.selection.command_line import on_command_line
+from contextlib import suppress
+
+from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, KubernetesApi
+from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster, decode_object
+from bao_backup.cli.selection.explicit_options import on_command_line
 from bao_backup.cli.selection.restore import DOING
 from bao_backup.core.errors.configuration import ConfigurationError
-from bao_backup.core.restore.terms import FIELDS
+from bao_backup.core.errors.kubernetes import KubernetesRefusedError
+from bao_backup.core.restore.rewording import FIELDS
 
 #: The options that reach the document.
 _OF_DOCUMENT = {*FIELDS, "--cluster"}
@@ -57,6 +65,8 @@ REFUSED = {
 }
 _NO_FIELD = "an OpenBaoRestore has no field for it", "remove the option"
 
+_UNKNOWN = "unknown field"
+
 
 def check_options() -> None:
     """Raise ConfigurationError for the options on the command line that would have no effect."""
@@ -70,3 +80,34 @@ def check_options() -> None:
             for (why, _), options in refused.items()
         )
         raise ConfigurationError(DOING, "; ".join(whys), hint="; ".join(dict.fromkeys(h for _, h in refused)))
+
+
+async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json) -> Json:
+    """The restore, with the cluster's target if the CRD requires one. Nothing is created.
+
+    Raises ConfigurationError if the API server would drop a field, and with it an option of the user.
+    """
+    kind, spec = (cluster.api_version, RESTORES[1]), document["spec"]
+    with suppress(KubernetesRefusedError):  # any other cause is raised below
+        await api.dry_run(kind, cluster.namespace, document)
+        return document
+    source = spec["source"] | {"target": decode_object(cluster.spec)["backup"]["target"]}
+    document = document | {"spec": spec | {"source": source}}
+    try:
+        await api.dry_run(kind, cluster.namespace, document)
+    except KubernetesRefusedError as error:
+        _, unknown, fields = error.why.partition(_UNKNOWN)
+        if not unknown:
+            raise
+        why = f"the installed OpenBaoRestore CRD is outdated, or another operator's: {unknown}{fields}"
+        hint = "remove the options that set these fields"
+        if spec.get("initialize"):  # without the field, it would be a restore into a running cluster
+            hint = (
+                "install this release's CRDs (bao-backup crds), or run restore --init without --kubernetes,"
+                " with --target and --to"
+            )
+        elif "key" not in source:
+            good = cluster.read_status().last_successful_backup
+            hint += ", and name the backup with --key" + (f"; the last one is {good.key}" if good else "")
+        raise ConfigurationError(f"restore {cluster.namespace}/{cluster.name}", why, hint=hint) from error
+    return document

@@ -10,19 +10,18 @@ from typing import Any, NamedTuple
 
 from bao_backup.adapters.kubernetes.api.client import RESTORES, Json, Kind, KubernetesApi
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
-from bao_backup.adapters.kubernetes.cache.reading import find_named
+from bao_backup.adapters.kubernetes.cache.reader import find_named
 from bao_backup.adapters.kubernetes.cache.restores import CachedRestore
 from bao_backup.cli.commands.manager.on_kubernetes import exit_code_of, require_manager, with_api
-from bao_backup.cli.commands.restore.installed_crd import fit_to_crd
-from bao_backup.cli.commands.restore.kubernetes_options import check_options
-from bao_backup.cli.commands.restore.kubernetes_text import (
+from bao_backup.cli.commands.restore.kubernetes_messages import (
     find_out,
     for_command,
     next_steps,
     result_in_words,
     way_back,
 )
-from bao_backup.cli.commands.restore.text import pair_in_words, question_for
+from bao_backup.cli.commands.restore.kubernetes_options import check_options, fit_to_crd
+from bao_backup.cli.commands.restore.messages import pair_in_words, question_for
 from bao_backup.cli.selection.cluster import ClusterSelection
 from bao_backup.cli.selection.manager import ManagerSelection
 from bao_backup.cli.selection.restore import (
@@ -32,9 +31,9 @@ from bao_backup.cli.selection.restore import (
     deadline_of,
     key_to_restore,
 )
+from bao_backup.core.catalog.name_matching import is_id
 from bao_backup.core.catalog.names import cluster_prefix
 from bao_backup.core.catalog.selection import parse_moment
-from bao_backup.core.catalog.spellings import is_id
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.documents.restore import FINAL_PHASES, RestorePhase, RestoreStatus, parse_restore
 from bao_backup.core.errors import restore as restore_errors  # noqa: F401 - so that `exit_code_of` finds their reasons
@@ -46,8 +45,8 @@ from bao_backup.core.health.manager import ROLE_REMEDY
 from bao_backup.core.reconcile.restore.warnings import warnings_of
 from bao_backup.core.resolve.restore_job import restore_problems
 from bao_backup.core.restore.preconditions import NO_SAFETY_BACKUP
+from bao_backup.core.restore.rewording import as_options
 from bao_backup.core.restore.standbys import IF_ANY, IF_SEVERAL
-from bao_backup.core.restore.terms import as_options
 from bao_backup.core.run.outcome import DRY_RUN, NOT_CHECKED
 from bao_backup.core.text import age_in_words, size_in_words
 from bao_backup.flows.cancellation import Cancellation

@@ -19,9 +19,7 @@ from msgspec import NODEFAULT, inspect
 from bao_backup.core.decoding import name_look_alike
 from bao_backup.core.documents.schema.checks import TextRule
 from bao_backup.core.documents.schema.part import DocumentPart
-from bao_backup.core.documents.schema.scalars import Leaf, any_text, in_words, leaf_of
-from bao_backup.core.documents.schema.spellings import bytes_of
-from bao_backup.core.documents.schema.struct_info import struct_info
+from bao_backup.core.documents.schema.scalars import Leaf, any_text, bytes_of, in_words, leaf_of, struct_info
 from bao_backup.core.errors.configuration import ConfigurationError, DocumentError, Problem
 
 P = TypeVar("P", bound=DocumentPart)

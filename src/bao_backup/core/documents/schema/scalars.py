@@ -1,19 +1,38 @@
-"""Reads the single values of documents, and describes the expected ones."""
+"""Reads the single values of documents, and describes the expected ones.
+
+Other ways to write a value, where they are unambiguous. The reader and the CRD accept the same ones.
+
+msgspec's description of a struct, computed once for each struct.
+"""
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from datetime import datetime
+from decimal import Decimal
 from enum import Enum
 
 import msgspec
-from msgspec import inspect
+from msgspec import Struct, inspect
 
 from bao_backup.core.catalog.selection import with_colons
-from bao_backup.core.documents.schema.spellings import spellings_of
 
 #: Converts a value. Raises ValueError or msgspec.ValidationError for a wrong one.
 Leaf = Callable[[object], object]
+
+#: Units of a size. "10M" and "10Mb" are missing: tools disagree on the first, and the second may be bits.
+_BYTES = {
+    "B": 1,
+    "kB": 1000,
+    **{f"{letter}B": 1000**power for power, letter in enumerate("KMGT", 1)},
+    **{f"{letter}i{end}": 1024**power for power, letter in enumerate("KMGT", 1) for end in ("B", "")},
+}
+#: For Python and RE2.
+SIZE_PATTERN = r"^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$"
+_BRAND_NAMES = {"approle": "AppRole", "userpass": "UserPass"}
+
+_known: dict[type[Struct], inspect.StructType] = {}
 
 
 def leaf_of(kind: inspect.Type) -> Leaf:  # noqa: PLR0911 - one for each kind
@@ -122,3 +141,43 @@ def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each ki
             return "a time like 2026-11-22T02:00:00Z"
         case _:
             return "an object"
+
+
+def bytes_of(value: object) -> object:
+    """The bytes of a size such as "10MiB". Any other value is returned as it is."""
+    found = re.fullmatch(SIZE_PATTERN, value) if isinstance(value, str) else None
+    return int(Decimal(found[1]) * _BYTES[found[2]]) if found else value
+
+
+def spellings_of(choice: str) -> tuple[str, ...]:
+    """The choice itself, then its other usual cases: "gcs", "GCS", "Gcs"."""
+    own = str(choice)
+    return tuple(dict.fromkeys((own, own.lower(), own.upper(), own.capitalize(), _BRAND_NAMES.get(own, own))))
+
+
+def struct_info(struct: type[Struct]) -> inspect.StructType:
+    """The struct's fields and their types.
+
+    `inspect.type_info` evaluates the annotations of all nested structs on every call, which takes tens of
+    milliseconds for a document. So the nested descriptions are kept, too.
+    """
+    if struct not in _known:
+        _remember(inspect.type_info(struct))
+    return _known[struct]
+
+
+def _remember(kind: inspect.Type) -> None:
+    match kind:
+        case inspect.StructType(cls=struct, fields=fields) if struct not in _known:
+            _known[struct] = kind
+            for field in fields:
+                _remember(field.type)
+        case (
+            inspect.Metadata(type=inner)
+            | inspect.VarTupleType(item_type=inner)
+            | inspect.DictType(value_type=inner)
+        ):
+            _remember(inner)
+        case inspect.UnionType(types=members):
+            for member in members:
+                _remember(member)

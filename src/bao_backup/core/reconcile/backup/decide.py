@@ -14,12 +14,13 @@ from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.status import LOCK_HOLDER, OperationLock, StartRun
 from bao_backup.core.reconcile.backup.clock_correction import correct_clock
-from bao_backup.core.reconcile.backup.config_check import settle_check
-from bao_backup.core.reconcile.backup.document_status import (
+from bao_backup.core.reconcile.backup.conditions import (
     report_document,
+    report_pending_pods,
     report_valid_again,
     warn_of_connections,
 )
+from bao_backup.core.reconcile.backup.config_check import settle_check
 from bao_backup.core.reconcile.backup.due_run import (
     DueRun,
     accepted_requests,
@@ -29,6 +30,7 @@ from bao_backup.core.reconcile.backup.due_run import (
     requested_run,
     schedule_stopped,
 )
+from bao_backup.core.reconcile.backup.maintenance import settle_upkeep
 from bao_backup.core.reconcile.backup.missed_slots import follow_schedule, mark_handled, record_missed
 from bao_backup.core.reconcile.backup.observed import (
     BackupDecision,
@@ -41,13 +43,15 @@ from bao_backup.core.reconcile.backup.observed import (
     RunState,
     StartTask,
 )
-from bao_backup.core.reconcile.backup.operation_lock import lock_in_force
-from bao_backup.core.reconcile.backup.pending_pods import report_pending_pods
-from bao_backup.core.reconcile.backup.preflight import HEALTH_UNKNOWN, describe_problems, preflight
+from bao_backup.core.reconcile.backup.preflight import (
+    HEALTH_UNKNOWN,
+    describe_problems,
+    lock_in_force,
+    preflight,
+)
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_ended import settle_runs
 from bao_backup.core.reconcile.backup.run_status import RETRY_GRACE
-from bao_backup.core.reconcile.backup.upkeep import settle_upkeep
 
 #: How soon to try a blocked slot again, when nothing happens before; and how soon to see whether a run
 #: that was started exists.

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.catalog.names import backup_key, cluster_prefix, run_name, short_id, stored_key
 from bao_backup.core.documents.cluster import OpenBaoCluster
-from bao_backup.core.documents.secondary import PRIMARY
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.observed import Gate, Observed

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
 from bao_backup.core.documents.backup import BackupSpec
-from bao_backup.core.documents.history import PastSlot, SlotState
+from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.documents.status import ObservedSchedule, WaitingSlot
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.reconcile.backup.due_run import (

@@ -1,16 +1,23 @@
-"""The checks before a run starts: the server is healthy and stable, and nothing else works on it."""
+"""The checks before a run starts: the server is healthy and stable, and nothing else works on it.
+
+Tells from a document whether the OpenBao operator has stopped the work on its cluster.
+
+The operation lock of a cluster, when a restore holds or needs it.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, Condition
+from bao_backup.core.catalog.names import restore_run_name
+from bao_backup.core.documents.api_groups import annotation_key
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.status import LOCK_HOLDER, BackupStatus, Condition, OperationLock
 from bao_backup.core.errors.base import error_type_of
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
-from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
 
 #: The reason of a slot that waits for the manager's limit on runs at once.
 TOO_MANY_RUNS = "TooManyRuns"
@@ -22,6 +29,12 @@ ROUTINE = frozenset(
 _OF_THE_DOCUMENT = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
 #: The server is probed only when everything else allows a run.
 HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server has not been probed yet")
+
+#: The annotation that stays after a restore until an administrator has accepted its outcome.
+RESTORE_HOLD = "restore-hold"
+
+#: The prefix of the holder. The name of the restore's document follows.
+_RESTORE_HOLDER = "openbaorestore/"
 
 
 def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
@@ -134,3 +147,61 @@ def _server_ready(observed: Observed) -> Blocked | None:
 def describe_problems(problems: Iterable[Problem]) -> str:
     """All problems of a document, on one line."""
     return "; ".join(f"{problem.path}: {problem.expected}" for problem in problems)
+
+
+def restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
+    """The hold after a restore. It stops everything: the server may have the wrong data."""
+    key = annotation_key(document.metadata.annotations, RESTORE_HOLD) if document else ""
+    if not key:
+        return None
+    message = f"the annotation {key} is set: an administrator must release the cluster after a restore"
+    return Blocked(reason="RestoreHold", message=message)
+
+
+def operation_in_status(document: OpenBaoCluster | None, *, of: str = "") -> Blocked | None:
+    """The operation that the status shows. `of` follows the field's name in the message."""
+    if document is None:
+        return None
+    status = document.status
+    halt = status.break_glass if isinstance(status.break_glass, Mapping) else {}
+    acknowledged = bool(halt.get("nonce")) and halt["nonce"] == document.spec.break_glass_ack
+    if halt.get("active") is True and not acknowledged:
+        message = f"status.breakGlass{of} is active: follow its steps, and set spec.breakGlassAck"
+        return Blocked(reason="BreakGlass", message=message)
+    if status.upgrade is not None:
+        message = f"status.upgrade{of} is set: an upgrade is in progress"
+        return Blocked(reason="UpgradeInProgress", message=message)
+    if (phase := status.blue_green_text("phase")) not in {"", "Idle"}:
+        message = f"status.blueGreen.phase{of} is {phase[:40]}: an upgrade is in progress"
+        return Blocked(reason="UpgradeInProgress", message=message)
+    if status.restore is not None:
+        message = f"status.restore{of} is set: a restore is in progress"
+        return Blocked(reason="RestoreInProgress", message=message)
+    return None
+
+
+def restore_holder(restore: str) -> str:
+    """The holder of a lock that the restore of this name takes."""
+    return _RESTORE_HOLDER + restore
+
+
+def restore_holding(lock: OperationLock | None) -> str:
+    """The name of the restore that holds the lock. Empty if none does."""
+    if lock is None or not lock.holder.startswith(_RESTORE_HOLDER):
+        return ""
+    return lock.holder.removeprefix(_RESTORE_HOLDER)
+
+
+def restore_run_unfinished(cluster: Observed, restore: str) -> bool:
+    """Whether a run of the restore of this name is under way, of any manager."""
+    name = restore_run_name(restore)
+    return any(run.name == name and run.state is RunState.UNFINISHED for run in cluster.restore_runs)
+
+
+def lock_in_force(cluster: Observed) -> OperationLock | None:
+    """The lock. None if a restore without an unfinished document or run left it behind."""
+    restore = restore_holding(cluster.lock)
+    if not restore or cluster.restores is None:
+        return cluster.lock
+    known = any(unfinished.name == restore for unfinished in cluster.restores)
+    return cluster.lock if known or restore_run_unfinished(cluster, restore) else None

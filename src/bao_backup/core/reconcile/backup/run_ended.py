@@ -7,14 +7,14 @@ from datetime import timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import Trigger
-from bao_backup.core.documents.history import PastSlot, SlotState
+from bao_backup.core.documents.slot_history import PastSlot, SlotState
 from bao_backup.core.documents.status import LOCK_HOLDER, Attempt
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.reconcile.backup.due_run import deadline_of_slot, give_up_at, schedule_stopped
 from bao_backup.core.reconcile.backup.fallback import fall_back, record_target, with_primary_failure
+from bao_backup.core.reconcile.backup.maintenance_retries import repeat_after_backup
 from bao_backup.core.reconcile.backup.observed import DeleteRun, Observed, Run, RunState
-from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
-from bao_backup.core.reconcile.backup.repeats import repeat_after_backup
+from bao_backup.core.reconcile.backup.preflight import operation_in_status, restore_hold
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result

@@ -8,17 +8,17 @@ from datetime import datetime, timedelta
 from msgspec.structs import replace
 
 from bao_backup.core.catalog.backups import KeysState
-from bao_backup.core.catalog.holdings import follow_holdings
 from bao_backup.core.catalog.selection import ENCRYPTION_STOPPED
-from bao_backup.core.documents.history import PastSlot, SlotState, with_slot
+from bao_backup.core.documents.slot_history import PastSlot, SlotState, with_slot
 from bao_backup.core.documents.status import Attempt, LatestSnapshot, RunWarnings, SuccessfulBackup
-from bao_backup.core.reconcile.backup.holds import record_holds
+from bao_backup.core.reconcile.backup.conditions import record_holds
 from bao_backup.core.reconcile.backup.observed import Run
 from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result, RetentionOutcome
 from bao_backup.core.run.warnings import warnings_to_tell
+from bao_backup.core.schedule.credential_expiry import after_run
 from bao_backup.core.schedule.duration import format_duration
-from bao_backup.core.schedule.expiry import after_run
+from bao_backup.core.targets.emptied import follow_holdings
 from bao_backup.core.text import count_in_words, duration_in_words, size_in_words
 
 FIRST_RETRY = timedelta(minutes=1)

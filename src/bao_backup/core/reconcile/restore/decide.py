@@ -16,10 +16,13 @@ from msgspec.structs import replace
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import FINAL_PHASES, OpenBaoRestore, RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, OperationLock, conditions_with
+from bao_backup.core.reconcile.backup.conditions import cannot_start_event
 from bao_backup.core.reconcile.backup.observed import Blocked, DeleteRun, RecordEvent, Run, RunState
-from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_run_unfinished
-from bao_backup.core.reconcile.backup.pending_pods import cannot_start_event
-from bao_backup.core.reconcile.backup.preflight import describe_problems
+from bao_backup.core.reconcile.backup.preflight import (
+    describe_problems,
+    restore_holder,
+    restore_run_unfinished,
+)
 from bao_backup.core.reconcile.restore.next_steps import action_events
 from bao_backup.core.reconcile.restore.observed import (
     DiscardRun,

@@ -1,12 +1,24 @@
 """What a person must do after a restore with `spec.initialize`, in the terms of Kubernetes.
 
 The run knows its servers only by their addresses, and one Service stands for all of them.
+
+The commands that a person runs after a restore whose outcome is in doubt, complete enough to paste.
+
+Where the safety backup of an OpenBaoRestore is, and the document that restores it.
 """
 
 from __future__ import annotations
 
-from bao_backup.core.documents.restore import RestoreStatus
+import shlex
+from datetime import UTC
+
+from bao_backup.core.catalog.names import is_encrypted
+from bao_backup.core.documents.cluster import OpenBaoCluster
+from bao_backup.core.documents.restore import RestoreStatus, safety_target, source_target
+from bao_backup.core.documents.secondary_targets import PRIMARY
 from bao_backup.core.documents.status import Condition
+from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import format_target_url
 from bao_backup.core.errors.restore import AlreadyInitializedError, InitIncompleteError
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import RecordEvent
@@ -19,6 +31,7 @@ from bao_backup.core.restore.node_commands import (
     unseal_pod,
     with_commands,
 )
+from bao_backup.core.restore.outcome import FIND_OUT
 from bao_backup.core.run.outcome import Result
 
 #: The condition with the next step, and the reason of its event. It stays: no manager asks the servers.
@@ -35,6 +48,15 @@ INITIALIZE_UNKNOWN = (
     " Initialized false in every pod, create another OpenBaoRestore; an initialised server has the backup if"
     f" the unseal keys or a login from the time of the backup work on it; otherwise {_START_OVER}"
 )
+
+#: What `restore --find-out` needs: it runs at a terminal, and cannot use the Job's Secrets.
+FIND_OUT_NEEDS = "a shell with BAO_ADDR, a token and access to the target"
+#: Precedes the command, which ends the message. `restore --kubernetes` prints it on a line of its own.
+TO_FIND_OUT = f"; to find out, run in {FIND_OUT_NEEDS}: "
+
+#: The start of the instructions for a document. `restore --kubernetes` prints a command in their place.
+TO_GO_BACK = ": to go back, "
+BY_FILE = "download it, and restore the file at a terminal: no trusted key signed it, so a Job refuses it"
 
 
 def initializes(observed: ObservedRestore) -> bool:
@@ -125,3 +147,87 @@ def _restart_steps(pod: Pod, product: str) -> str:
         " restarted while it was sealed needs an empty volume"
     )
     return f"{with_commands(step, [restart_unsealed_pods(pod, product)])}\n{others}"
+
+
+def find_out_command(observed: ObservedRestore) -> str:
+    """The command that compares the server with the backup. Empty if the documents name no target."""
+    document, cluster, status = observed.document, observed.cluster_document, observed.status
+    if document is None or cluster is None:
+        return ""
+    if (target := source_target(document, cluster, status.snapshot_target)) is None:
+        return ""
+    source = document.spec.source
+    if key := status.snapshot_key or source.key:
+        which = ["--key", key]
+    else:  # by now, the latest backup may be one of the data that is in doubt
+        moment = min(filter(None, (source.before, status.start_time or observed.created)))
+        which = ["--before", moment.astimezone(UTC).isoformat().replace("+00:00", "Z")]
+    keys = [key]
+    # The command reads both backups from one target.
+    if status.safety_backup_key and safety_target(document, cluster, status.safety_backup_target) == target:
+        which += ["--former", status.safety_backup_key]
+        keys.append(status.safety_backup_key)
+    if document.spec.identity_secret or any(map(is_encrypted, keys)):
+        which += ["--identity", "FILE"]
+    return f"{FIND_OUT} {shlex.join([*_place(observed, target), *which])}"
+
+
+def list_safety_backups_command(observed: ObservedRestore) -> str:
+    """The command that lists the safety backups."""
+    document, cluster = observed.document, observed.cluster_document
+    target = safety_target(document, cluster) if document and cluster else None
+    place = _place(observed, target) if target else []
+    return shlex.join(["bao-backup", "list", "--class", "pre-restore", *place])
+
+
+def _place(observed: ObservedRestore, target: Target) -> list[str]:
+    cluster = observed.document.spec.cluster if observed.document else ""
+    return ["--target", format_target_url(target), "--cluster", f"{observed.namespace}/{cluster}"]
+
+
+def safety_target_name(observed: ObservedRestore, reported: str = "") -> str:
+    """The name of the cluster's target for the safety backup. Empty if that goes to `spec.source.target`.
+
+    `reported` is the fallback target that took it, as the run says.
+    """
+    named = observed.document.spec.source.target_name if observed.document else ""
+    return reported or named or ("" if _uses_source_target(observed) else PRIMARY)
+
+
+def describe_way_back(observed: ObservedRestore) -> str:
+    """Where the safety backup is, and how to restore it. All but the source stays: login, force, identity."""
+    spec = observed.document.spec if observed.document else None
+    key, target = observed.status.safety_backup_key, observed.status.safety_backup_target
+    place = f"the old data is at {key}{_in_target(target)}{TO_GO_BACK}"
+    if observed.cluster_document is not None and refuses_safety_backup(observed.cluster_document):
+        return place + BY_FILE
+    source = f"key: {key}"
+    if target not in {"", PRIMARY} or (spec and spec.source.target_name):
+        source += f", targetName: {target}"
+    changes = f"spec.source: {{{source}}}"
+    if _uses_source_target(observed):
+        changes += " and the same spec.source.target"
+    if is_encrypted(key) and not (spec and spec.identity_secret):
+        changes += ", and with spec.identitySecretRef to decrypt it"
+    return f"{place}create this OpenBaoRestore under another name, with {changes}"
+
+
+def refuses_safety_backup(cluster: OpenBaoCluster) -> bool:
+    """Whether its restores take only signed backups, and have no key to sign their safety backup."""
+    backup = cluster.spec.backup
+    return backup is not None and bool(backup.trusted_keys) and backup.signing is None
+
+
+def describe_search(observed: ObservedRestore) -> str:
+    """How to find the safety backup of a run that did not report it."""
+    where = _in_target(safety_target_name(observed))
+    return f"{list_safety_backups_command(observed)} shows the safety backup{where}, if there is one"
+
+
+def _in_target(name: str) -> str:
+    return "" if name in {"", PRIMARY} else f" in the target {name}"
+
+
+def _uses_source_target(observed: ObservedRestore) -> bool:
+    cluster = observed.cluster_document
+    return cluster is not None and cluster.spec.backup is None

@@ -5,9 +5,13 @@ from __future__ import annotations
 from bao_backup.core.catalog.names import restore_run_name
 from bao_backup.core.documents.restore import OpenBaoRestore
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
-from bao_backup.core.reconcile.backup.operation_lock import restore_holder, restore_holding
-from bao_backup.core.reconcile.backup.other_operator import operation_in_status, restore_hold
-from bao_backup.core.reconcile.backup.preflight import describe_problems
+from bao_backup.core.reconcile.backup.preflight import (
+    describe_problems,
+    operation_in_status,
+    restore_hold,
+    restore_holder,
+    restore_holding,
+)
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 
 #: Why a restore waits for another holder of the operation lock.

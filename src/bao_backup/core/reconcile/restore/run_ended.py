@@ -11,21 +11,24 @@ from bao_backup.core.documents.restore import RestorePhase, RestoreStatus
 from bao_backup.core.documents.status import Condition, conditions_with
 from bao_backup.core.errors.restore import RestoreSealedError, RestoreUnknownError
 from bao_backup.core.reconcile.backup.observed import RecordEvent, Run
-from bao_backup.core.reconcile.restore.commands import TO_FIND_OUT, find_out_command
 from bao_backup.core.reconcile.restore.next_steps import (
     INITIALIZE_UNKNOWN,
     NEXT,
+    TO_FIND_OUT,
     action_condition,
     advice_after_failure,
+    describe_search,
+    describe_way_back,
+    find_out_command,
     initializes,
+    safety_target_name,
     summarize_action,
 )
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warning_condition, warnings_of
-from bao_backup.core.reconcile.restore.way_back import describe_search, describe_way_back, safety_target_name
 from bao_backup.core.restore.outcome import FIND_OUT
+from bao_backup.core.restore.rewording import as_fields
 from bao_backup.core.restore.standbys import restart_advice
-from bao_backup.core.restore.terms import as_fields
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.text import size_in_words
 

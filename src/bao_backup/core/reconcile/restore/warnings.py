@@ -12,7 +12,7 @@ from bao_backup.core.documents.restore import RestoreStatus
 from bao_backup.core.documents.status import Condition, RunWarnings
 from bao_backup.core.reconcile.backup.observed import RecordEvent
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
-from bao_backup.core.restore.terms import as_fields
+from bao_backup.core.restore.rewording import as_fields
 from bao_backup.core.run.outcome import NOT_CHECKED, Result
 
 #: The type and the reason of the condition, and the reason of the events.

@@ -1,0 +1,398 @@
+"""The API of a node: authorizes each request, and answers as OpenBao does.
+
+Status codes and bodies are those of OpenBao 2.4.4; a test compares them.
+
+The five ways to log in, as far as a development server needs them.
+
+Receives a snapshot as a leader: checks it, answers, and then applies it.
+"""
+
+from __future__ import annotations
+
+import secrets
+import threading
+import time
+import uuid
+from collections.abc import Callable
+
+from bao_backup.adapters.devserver import archive
+from bao_backup.adapters.devserver.http import Body, Request, Response, envelope, refuse
+from bao_backup.adapters.devserver.state import (
+    FORCE_PATH,
+    SNAPSHOT_PATH,
+    TOKEN_SECONDS,
+    VERSION,
+    DevelopmentCluster,
+    DevelopmentNode,
+    now,
+)
+from bao_backup.core.errors.verification import ArchiveError
+
+NOT_ALLOWED = "1 error occurred:\n\t* permission denied\n\n"
+_NEEDED = {"GET": {"read"}, "PUT": {"update", "create"}, "POST": {"update", "create"}}
+_NEVER = "0001-01-01T00:00:00Z"
+
+#: Status, the answer's `auth` when it is good, and the server's message when it is not.
+Judgement = tuple[int, Body | None, str]
+#: The account with this name may restore. All others may read snapshots.
+_RESTORES = "restore"
+
+
+def log_in(cluster: DevelopmentCluster, mount: str, rest: list[str], given: Body) -> Judgement:
+    """Answer a login at a mount; `rest` is what the path has after "login"."""
+    match mount:
+        case "userpass":
+            return _user(cluster, "/".join(rest), str(given.get("password", "")))
+        case "approle":
+            return _app_role(cluster, str(given.get("role_id", "")), str(given.get("secret_id", "")))
+        case "jwt-operator" | "kubernetes":
+            return _jwt(cluster, mount, str(given.get("role", "")), str(given.get("jwt", "")))
+        case _:
+            return 403, None, "permission denied"
+
+
+def _user(cluster: DevelopmentCluster, name: str, password: str) -> Judgement:
+    expected = cluster.logins.users.get(name)
+    if expected is None or not secrets.compare_digest(expected.encode(), password.encode()):
+        return 400, None, "invalid username or password"
+    return 200, _auth(cluster, name, {"username": name}), ""
+
+
+def _app_role(cluster: DevelopmentCluster, role_id: str, secret_id: str) -> Judgement:
+    expected = cluster.logins.app_roles.get(role_id)
+    if expected is None or not secrets.compare_digest(expected.encode(), secret_id.encode()):
+        return 400, None, "invalid role or secret ID"
+    return 200, _auth(cluster, "backup", {"role_name": "backup"}), ""
+
+
+def _jwt(cluster: DevelopmentCluster, mount: str, role: str, jwt: str) -> Judgement:
+    roles = cluster.logins.jwts.get(mount)
+    if not roles:
+        return 400, None, "could not load configuration"
+    if role not in roles:
+        return 400, None, f'role "{role}" could not be found'
+    if jwt not in roles[role]:
+        if mount == "kubernetes":
+            return 403, None, "permission denied"
+        return 400, None, "error validating token: error verifying token signature: no known key"
+    return 200, _auth(cluster, role, {"role": role}), ""
+
+
+def _auth(cluster: DevelopmentCluster, name: str, metadata: dict[str, str]) -> Body:
+    policies = ("default", "restore" if name == _RESTORES else "snapshot")
+    return {
+        "client_token": cluster.grant(policies),
+        "accessor": secrets.token_urlsafe(18),
+        "policies": list(policies),
+        "token_policies": list(policies),
+        "metadata": metadata,
+        "lease_duration": TOKEN_SECONDS,
+        "renewable": True,
+        "entity_id": str(uuid.uuid4()),
+        "token_type": "service",
+        "orphan": True,
+        "mfa_requirement": None,
+        "num_uses": 0,
+    }
+
+
+def restore(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
+    """Accept a complete snapshot. It is applied after the response."""
+    with cluster.lock:
+        cluster.submissions += 1
+    magic = request.content.read(2)
+    request.content.seek(0)
+    failed = "1 error occurred:\n\t* failed to {}\n\n"
+    if magic != b"\x1f\x8b":
+        return refuse(500, failed.format("decompress snapshot: gzip: invalid header"))
+    try:
+        restored = archive.read(cluster, request.content, force=request.path == FORCE_PATH)
+    except ArchiveError:
+        words = "read snapshot file: failed to read or write snapshot data: unexpected EOF"
+        return refuse(500, failed.format(words))
+    except archive.ForeignError:
+        words = "could not verify hash file, possibly the snapshot is using a different set of unseal keys"
+        return refuse(400, f"{words}; use the snapshot-force API to bypass this check")
+    if not cluster.apply_seconds:
+        archive.put_back(cluster, restored)
+        return Response(204)
+    cluster.settled.clear()
+    threading.Thread(target=_apply, args=(cluster, restored), daemon=True).start()
+    return Response(204)
+
+
+def _apply(cluster: DevelopmentCluster, restored: archive.ReadSnapshot) -> None:
+    """Apply a snapshot, as slowly as a real server."""
+    time.sleep(cluster.apply_seconds)
+    archive.put_back(cluster, restored)
+    cluster.settled.set()
+
+
+def answer(cluster: DevelopmentCluster, node: DevelopmentNode, request: Request) -> Response:
+    """Answer a request that came to this node."""
+    if cluster.active is node:
+        cluster.settled.wait()  # the leader answers nothing at all while it applies a snapshot
+    everywhere = _EVERYWHERE.get((_verb(request), request.path))
+    if everywhere is not None:
+        return everywhere(cluster, node, request)
+    if not cluster.initialised or node.sealed:
+        return refuse(503, "Vault is sealed")
+    if cluster.active is None:
+        return refuse(500, "local node not active but active cluster node not found")
+    if cluster.active is not node:
+        return Response(307, location=f"{cluster.active.address}/v1/{request.path}")
+    return _as_leader(cluster, node, request)
+
+
+def _verb(request: Request) -> str:
+    return "PUT" if request.method == "POST" else request.method
+
+
+def _as_leader(cluster: DevelopmentCluster, node: DevelopmentNode, request: Request) -> Response:
+    parts = request.path.split("/")
+    if parts[0] == "auth" and "login" in parts[2:4]:
+        status, auth, words = log_in(cluster, parts[1], parts[3:], request.json())
+        return Response(status, envelope(auth=auth)) if auth else refuse(status, words)
+    if request.path == "sys/wrapping/lookup":
+        return _lookup_marker(cluster, request)
+    given = cluster.capabilities(request.token, request.path)
+    if given is None:
+        return refuse(403, "permission denied")
+    if "root" not in given and not given & _NEEDED.get(request.method, set()):
+        return refuse(403, NOT_ALLOWED)
+    if request.path.startswith("secret/data/"):
+        return _secret(cluster, request)
+    route = _FOR_LEADERS.get((_verb(request), request.path))
+    return route(cluster, node, request) if route else refuse(404, f"no handler for route {request.path!r}")
+
+
+# --- what every node answers, to everybody -----------------------------------------------------
+
+
+def _health(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
+    active = cluster.active is node
+    serving = cluster.initialised and not node.sealed
+    status = 501 if not cluster.initialised else 503 if node.sealed else 200 if active else 429
+    mode = "disabled" if serving else "unknown"
+    body: Body = {
+        "initialized": cluster.initialised,
+        "sealed": not serving,
+        "standby": not active,
+        "performance_standby": False,
+        "replication_performance_mode": mode,
+        "replication_dr_mode": mode,
+        "server_time_utc": int(time.time()),
+        "version": VERSION,
+    }
+    return Response(status, body | _identity(cluster, node))
+
+
+def _seal_status(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
+    body: Body = {
+        "type": "shamir",
+        "initialized": cluster.initialised,
+        "sealed": node.sealed,
+        "t": 1,
+        "n": 1,
+        "progress": 0,
+        "nonce": "",
+        "version": VERSION,
+        "build_date": "",
+        "migration": False,
+        "recovery_seal": False,
+        "storage_type": "raft",
+    }
+    return Response(200, body | _identity(cluster, node))
+
+
+def _identity(cluster: DevelopmentCluster, node: DevelopmentNode) -> Body:
+    """The facts that a sealed node does not report."""
+    if node.sealed or not cluster.initialised:
+        return {}
+    return {"cluster_name": cluster.name, "cluster_id": cluster.id}
+
+
+def _unseal(cluster: DevelopmentCluster, node: DevelopmentNode, request: Request) -> Response:
+    if not cluster.initialised:
+        return refuse(400, "Vault is not initialized")
+    if not cluster.unseal(node, str(request.json().get("key", ""))):
+        return refuse(400, "failed to decrypt keys from storage: cipher: message authentication failed")
+    return _seal_status(cluster, node, request)
+
+
+def _leader(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
+    if node.sealed or not cluster.initialised:
+        return refuse(503, "Vault is sealed")
+    active = cluster.active
+    body: Body = {
+        "ha_enabled": True,
+        "is_self": active is node,
+        "active_time": cluster.active_since if active is node else _NEVER,
+        "leader_address": active.address if active else "",
+        "leader_cluster_address": f"https://{archive.raft_address(active.address)}" if active else "",
+        "raft_committed_index": cluster.index,
+        "raft_applied_index": cluster.index,
+    }
+    return Response(200, body)
+
+
+# --- what the leader answers to those who may --------------------------------------------------
+
+
+def _seal(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
+    cluster.seal(node)
+    return Response(204)
+
+
+def _step_down(cluster: DevelopmentCluster, _node: DevelopmentNode, _: Request) -> Response:
+    cluster.step_down()
+    return Response(204)
+
+
+def _revoke_self(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
+    cluster.revoke(request.token)
+    return Response(204)
+
+
+def _capabilities_self(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
+    paths = request.json().get("paths")
+    asked = [str(path) for path in paths] if isinstance(paths, list) else []
+    found: Body = {path: sorted(cluster.capabilities(request.token, path) or {"deny"}) for path in asked}
+    return Response(200, found | envelope(found))
+
+
+def _wrap(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
+    seconds = request.wrap_ttl.removesuffix("s")
+    if not seconds.isdecimal():
+        return refuse(400, "endpoint requires response wrapping to be used")
+    marker = f"s.{secrets.token_hex(12)}"
+    with cluster.lock:
+        cluster.markers.add(marker)
+    wrapped: Body = {
+        "token": marker,
+        "accessor": secrets.token_urlsafe(18),
+        "ttl": int(seconds),
+        "creation_time": now(),
+        "creation_path": request.path,
+    }
+    return Response(200, envelope() | {"request_id": "", "wrap_info": wrapped})
+
+
+def _lookup_marker(cluster: DevelopmentCluster, request: Request) -> Response:
+    if request.json().get("token") not in cluster.markers:
+        return refuse(400, "wrapping token is not valid or does not exist")
+    return Response(200, envelope({"creation_path": "sys/wrapping/wrap", "creation_time": now()}))
+
+
+def _configuration(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
+    servers = [
+        {
+            "node_id": each.name,
+            "address": archive.raft_address(each.address),
+            "leader": each is node,
+            "protocol_version": "3",
+            "voter": True,
+        }
+        for each in cluster.nodes
+    ]
+    return Response(200, envelope({"config": {"servers": servers, "index": 0}}))
+
+
+def _autopilot(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
+    healthy = [each for each in cluster.nodes if each.running and not each.sealed]
+    servers = {
+        each.name: {
+            "id": each.name,
+            "name": each.name,
+            "address": archive.raft_address(each.address),
+            "node_status": "alive" if each.running else "left",
+            "last_contact": "0s",
+            "last_term": cluster.term,
+            "last_index": cluster.index,
+            "healthy": each in healthy,
+            "stable_since": cluster.active_since,
+            "status": "leader" if each is node else "voter",
+            "version": VERSION,
+            "node_type": "voter",
+        }
+        for each in cluster.nodes
+    }
+    state = {
+        "failure_tolerance": max(0, len(healthy) - (len(servers) // 2 + 1)),
+        "healthy": len(healthy) == len(servers),
+        "leader": node.name,
+        "servers": servers,
+        "voters": list(servers),
+    }
+    return Response(200, envelope(state))
+
+
+def _snapshot(cluster: DevelopmentCluster, _node: DevelopmentNode, _: Request) -> Response:
+    return Response(200, stream=archive.take(cluster))
+
+
+def _lookup_self(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
+    data: Body = {
+        "accessor": secrets.token_urlsafe(18),
+        "creation_time": int(time.time()),
+        "creation_ttl": TOKEN_SECONDS,
+        "display_name": "token",
+        "entity_id": "",
+        "expire_time": None,
+        "explicit_max_ttl": 0,
+        "id": request.token,
+        "issue_time": now(),
+        "meta": None,
+        "num_uses": 0,
+        "orphan": True,
+        "path": "auth/token/create",
+        "policies": list(cluster.tokens.get(request.token, ())),
+        "renewable": True,
+        "ttl": TOKEN_SECONDS,
+        "type": "service",
+    }
+    return Response(200, envelope(data))
+
+
+def _secret(cluster: DevelopmentCluster, request: Request) -> Response:
+    path = request.path.removeprefix("secret/data/")
+    if request.method == "GET":
+        secret = cluster.secrets.get(path)
+        if secret is None:
+            return refuse(404)
+    else:
+        data = request.json().get("data")
+        if not isinstance(data, dict):
+            return refuse(400, "no data provided")
+        secret = cluster.write(path, data)
+    metadata = {
+        "created_time": secret.created or now(),
+        "custom_metadata": None,
+        "deletion_time": "",
+        "destroyed": False,
+        "version": secret.version,
+    }
+    found = {"data": secret.data, "metadata": metadata} if request.method == "GET" else metadata
+    return Response(200, envelope(found))
+
+
+_Route = Callable[[DevelopmentCluster, DevelopmentNode, Request], Response]
+_EVERYWHERE: dict[tuple[str, str], _Route] = {
+    ("GET", "sys/health"): _health,
+    ("GET", "sys/leader"): _leader,
+    ("GET", "sys/seal-status"): _seal_status,
+    ("PUT", "sys/unseal"): _unseal,
+}
+_FOR_LEADERS: dict[tuple[str, str], _Route] = {
+    ("PUT", "sys/seal"): _seal,
+    ("PUT", "sys/step-down"): _step_down,
+    ("PUT", "auth/token/revoke-self"): _revoke_self,
+    ("GET", "auth/token/lookup-self"): _lookup_self,
+    ("PUT", "sys/capabilities-self"): _capabilities_self,
+    ("PUT", "sys/wrapping/wrap"): _wrap,
+    ("GET", "sys/storage/raft/configuration"): _configuration,
+    ("GET", "sys/storage/raft/autopilot/state"): _autopilot,
+    ("GET", SNAPSHOT_PATH): _snapshot,
+    ("PUT", SNAPSHOT_PATH): restore,
+    ("PUT", FORCE_PATH): restore,
+}

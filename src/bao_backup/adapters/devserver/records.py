@@ -1,0 +1,138 @@
+"""The records in a snapshot of the development cluster, under the same names as in a real state.
+
+An imitation of the barrier: values have the format of a real one, and its key opens them.
+
+The form is that of OpenBao 2.4.4: four bytes of key term, one of version, twelve of nonce, the
+text, sixteen of tag. It makes values unreadable for people. It does not protect them from attackers.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import uuid
+from dataclasses import dataclass, field, replace
+
+import msgspec
+
+_SPACE = uuid.UUID("5b1e9a4c-6f1d-4c53-9a49-0f3b6e5f2d10")
+MOUNT = f"logical/{uuid.uuid5(_SPACE, 'secret/')}"
+_SECRETS = f"{MOUNT}/data/"
+#: The record with all data except the secrets, in the format that `open_records` reads.
+_REST = "core/development"
+#: Tokens have a record of their own: as on a real server, a login changes no other record.
+_TOKENS = "sys/token/development"
+
+#: path -> capabilities; a path that ends in "*" is a prefix.
+Policy = dict[str, tuple[str, ...]]
+
+TERM_SIZE, NONCE_SIZE, TAG_SIZE = 4, 12, 16
+HEAD_SIZE = TERM_SIZE + 1 + NONCE_SIZE
+VERSION = b"\x02"
+
+
+@dataclass(slots=True)
+class Secret:
+    """A secret of the kv engine: its newest version only."""
+
+    data: dict[str, object]
+    version: int = 1
+    created: str = ""
+
+
+@dataclass(slots=True)
+class Logins:
+    """The accounts. All have the policy "snapshot", except those that are named "restore"."""
+
+    #: user name -> password
+    users: dict[str, str] = field(default_factory=dict)
+    #: role id -> secret id
+    app_roles: dict[str, str] = field(default_factory=dict)
+    #: mount -> role -> the tokens that are accepted; no signature is checked, each is like a password
+    jwts: dict[str, dict[str, set[str]]] = field(default_factory=dict)
+
+
+@dataclass(slots=True)
+class Content:
+    """The data that a snapshot contains, and that a restore replaces."""
+
+    #: Its id and name.
+    id: str
+    name: str
+    root_token: str
+    #: token -> the names of its policies
+    tokens: dict[str, tuple[str, ...]]
+    policies: dict[str, Policy]
+    logins: Logins
+    secrets: dict[str, Secret]
+
+    def records(self, barrier: Barrier, version: str) -> dict[bytes, bytes]:
+        """The records, sorted by key. They are encrypted, except those that a real server stores in clear."""
+        seal = {"type": "shamir", "secret_shares": 1, "secret_threshold": 1, "pgp_keys": None, "nonce": ""}
+        hidden: dict[str, object] = {
+            "core/keyring": {"term": barrier.term},
+            "core/mounts": ["secret/", "sys/", "cubbyhole/"],
+            "core/cluster/local/info": {"name": self.name, "id": self.id},
+            f"core/versions/{version}": {"version": version},
+            _REST: replace(self, secrets={}, tokens={}),
+            _TOKENS: self.tokens,
+            **{f"sys/policy/{name}": rules for name, rules in self.policies.items()},
+            **{f"{_SECRETS}{path}": secret for path, secret in self.secrets.items()},
+        }
+        for token, policies in self.tokens.items():
+            name = uuid.uuid5(_SPACE, token).hex
+            hidden[f"sys/token/id/h{name}"] = {"policies": policies}
+            hidden[f"sys/expire/id/auth/token/create/h{name}"] = {"ttl": 0}
+        sealed = {key: barrier.seal(msgspec.json.encode(value)) for key, value in hidden.items()}
+        sealed["core/seal-config"] = msgspec.json.encode(seal)
+        # Under the unseal key on a real server; here it only has to change with that key.
+        sealed["core/hsm/barrier-unseal-keys"] = b"\x0a" + barrier.seal(b"unseal keys")
+        return {key.encode(): sealed[key] for key in sorted(sealed)}
+
+
+def open_records(barrier: Barrier, records: dict[bytes, bytes]) -> Content:
+    """Decrypt the records. Raises BarrierError for another key."""
+    content = msgspec.json.decode(barrier.open(records.get(_REST.encode(), b"")), type=Content)
+    secrets = {
+        key.decode().removeprefix(_SECRETS): msgspec.json.decode(barrier.open(value), type=Secret)
+        for key, value in records.items()
+        if key.startswith(_SECRETS.encode())
+    }
+    tokens = msgspec.json.decode(
+        barrier.open(records.get(_TOKENS.encode(), b"")), type=dict[str, tuple[str, ...]]
+    )
+    return replace(content, secrets=secrets, tokens=tokens)
+
+
+class BarrierError(Exception):
+    """Another key sealed this, or nothing did."""
+
+
+class Barrier:
+    """Seals and opens values; the same value always becomes the same bytes."""
+
+    def __init__(self, key: bytes, term: int = 1) -> None:
+        self._key = key
+        self.term = term
+
+    def seal(self, plain: bytes) -> bytes:
+        """Hide a value."""
+        nonce = self._digest(plain, NONCE_SIZE)
+        text = self._mix(nonce, plain)
+        head = self.term.to_bytes(TERM_SIZE, "big") + VERSION + nonce
+        return head + text + self._digest(nonce + text, TAG_SIZE)
+
+    def open(self, sealed: bytes) -> bytes:
+        """Show a value again. Raises BarrierError."""
+        nonce = sealed[TERM_SIZE + 1 : HEAD_SIZE]
+        text, tag = sealed[HEAD_SIZE:-TAG_SIZE], sealed[-TAG_SIZE:]
+        if len(sealed) < HEAD_SIZE + TAG_SIZE or self._digest(nonce + text, TAG_SIZE) != tag:
+            raise BarrierError("the data was sealed with another key, or is not sealed")
+        return self._mix(nonce, text)
+
+    def _digest(self, content: bytes, size: int) -> bytes:
+        return hashlib.blake2b(content, key=self._key, digest_size=size).digest()
+
+    def _mix(self, nonce: bytes, content: bytes) -> bytes:
+        stream = hashlib.shake_256(self._key + nonce).digest(len(content))
+        mixed = int.from_bytes(content, "big") ^ int.from_bytes(stream, "big")
+        return mixed.to_bytes(len(content), "big")

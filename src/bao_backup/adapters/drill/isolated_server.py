@@ -1,0 +1,280 @@
+"""The port `IsolatedServer`: a real server in a network namespace of its own, behind a Unix socket.
+
+Tells from its process and its log whether a drill's server has given up, and why.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from bao_backup.adapters.drill import confined, supervisor
+from bao_backup.adapters.drill.confined import CONFIGURATION
+from bao_backup.adapters.drill.isolation import prove_isolation
+from bao_backup.adapters.drill.libraries import copy_libraries
+from bao_backup.adapters.drill.programs import find_executable
+from bao_backup.core.drill.server_choice import ServerProgram
+from bao_backup.core.errors.drill import DrillInconclusiveError, NotIsolatedError
+from bao_backup.ports.drill import ServerTrouble
+
+_PREFIX = "bao-backup-drill-"
+#: A server listens within a second; a machine may be very busy.
+_START_SECONDS = 60.0
+_TRIAL_SECONDS = 20
+#: The environment variables that the keeper inherits. None of them holds a credential.
+_VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "LANG", "TMPDIR")
+#: The path of a socket has at most 107 bytes, and clients parse it as a part of a URL.
+_FIT_FOR_CLIENTS = re.compile(r"[-\w./]{1,107}", re.ASCII)
+
+#: How the kernel and Go's runtime name the limits of a machine.
+_LIMIT = re.compile(
+    r"no space left on device|disk quota exceeded|file too large|input/output error|too many open files"
+    r"|out of memory|cannot allocate memory|failed to create new OS thread"
+)
+#: A server that cannot become active tries again for ever, and only its log says so.
+_GAVE_UP = re.compile(r'\[ERROR\] core: (post-unseal setup failed): error="?(.*?)"?$')
+_PASSING = re.compile(r"context canceled|deadline exceeded|leadership lost|timed out")
+_CRASH = re.compile(r"(panic|fatal error): ")
+#: The number of bytes of the log that errors show with --verbose.
+_LOG_END = 8 << 10
+
+
+def try_isolation() -> None:
+    """Make the calls that isolate a drill's server, without a server. Raises NotIsolatedError."""
+    doing = "isolate the drill server"
+    _require_unshare(doing)
+    command = (*supervisor.UNSHARE, sys.executable, "-I", confined.__file__)
+    try:
+        done = subprocess.run(  # noqa: S603 - no shell
+            command, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TRIAL_SECONDS, check=False
+        )
+    except subprocess.TimeoutExpired as error:
+        raise NotIsolatedError(doing, f"unshare did not finish within {_TRIAL_SECONDS} s") from error
+    except OSError as error:
+        raise NotIsolatedError(doing, f"unshare failed to start: {error.strerror}") from error
+    if done.returncode:
+        said = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise NotIsolatedError(doing, said or f"a system call was refused (exit code {done.returncode})")
+
+
+def _require_unshare(doing: str) -> None:
+    if shutil.which("unshare") is None:
+        hint = "install util-linux, which provides unshare; drills require Linux"
+        raise NotIsolatedError(doing, "the unshare command was not found", hint=hint)
+
+
+class NamespacedServer:
+    """A server that only this machine's user reaches, through `address`."""
+
+    def __init__(self, program: ServerProgram, parent: Path | None = None) -> None:
+        """Make a folder for the server, below `parent` or the system's folder for temporary files.
+
+        Raises NotIsolatedError if this system has no command to make namespaces.
+        """
+        _require_unshare("start a server for the drill")
+        executable = find_executable(program.path)
+        parent = parent or Path(tempfile.gettempdir())
+        supervisor.delete_abandoned(parent, _PREFIX)
+        self.program = program
+        self._watch: ServerWatch | None = None
+        self.folder = Path(tempfile.mkdtemp(prefix=_PREFIX, dir=parent))
+        # The path of a socket has at most 107 bytes, and that of the folder may be longer.
+        descriptor = os.open(self.folder, os.O_PATH | os.O_DIRECTORY)
+        self._socket = f"/proc/self/fd/{descriptor}/{supervisor.SOCKET}"
+        self._open_folder = ExitStack()
+        self._open_folder.callback(os.close, descriptor)
+        (self.folder / CONFIGURATION).write_bytes(msgspec.json.encode(_configuration()))
+        # The server's data, and its place for a snapshot that it is about to load.
+        for name in ("data", "tmp"):
+            (self.folder / name).mkdir()
+        self._keeper = subprocess.Popen(  # noqa: S603 - our own program
+            [sys.executable, "-m", supervisor.__name__, str(self.folder), str(executable.path)],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env={name: os.environ[name] for name in _VARIABLES if name in os.environ},
+            # A Ctrl-C in the terminal is for the drill alone.
+            start_new_session=True,
+        )
+        try:
+            copy_libraries(executable, self.folder)
+        except BaseException:
+            self.close()
+            raise
+
+    @property
+    def address(self) -> str:
+        """The URL of the server's socket, for this process alone."""
+        return f"unix://{self._socket}"
+
+    @property
+    def shared_address(self) -> str:
+        """The URL of the running server's socket, for all processes of this user."""
+        path = str(self.folder.absolute() / supervisor.SOCKET)
+        if self._watch is not None and not _FIT_FOR_CLIENTS.fullmatch(path):
+            path = f"/proc/{self._watch.pid}/root/{supervisor.SOCKET}"
+        return f"unix://{path}"
+
+    def write_client_config(self) -> Path:
+        """Write a file for `bao` and `vault`, in place of ~/.bao and ~/.vault.
+
+        Its token helper keeps nothing. Without one, `bao login` would overwrite the user's ~/.vault-token.
+        """
+        file = self.folder.absolute() / "client.hcl"
+        file.write_text(f'token_helper = "{shutil.which("true", path=os.defpath) or "/bin/true"}"\n')
+        return file
+
+    def start(self) -> None:
+        doing = f"start {self.program.path} in an isolated network"
+        assert self._keeper.stdin is not None  # noqa: S101 - both are pipes
+        assert self._keeper.stdout is not None  # noqa: S101
+        self._watch = None
+        with suppress(BrokenPipeError):  # then there is no answer
+            os.write(self._keeper.stdin.fileno(), b"start\n")
+        answer = self._keeper.stdout.readline().split()
+        if not answer:
+            raise DrillInconclusiveError(doing, "the server's supervisor process has exited")
+        self._watch = ServerWatch(int(answer[0]), self.folder / supervisor.LOG, int(answer[1]))
+        with self._connect(doing) as stream:
+            prove_isolation(stream)
+
+    def stop(self) -> None:
+        if (watch := self._watch) is not None:
+            with suppress(ProcessLookupError):
+                os.kill(watch.pid, signal.SIGKILL)
+
+    def trouble(self, *, failed: bool) -> ServerTrouble | None:
+        try:
+            return self._watch.trouble(failed=failed) if self._watch else None
+        except FileNotFoundError:
+            return ServerTrouble(f"the server's folder {self.folder} was deleted", of_machine=True)
+
+    def free_bytes(self) -> int:
+        return shutil.disk_usage(self.folder.parent).free
+
+    def read_log(self) -> str:
+        with suppress(FileNotFoundError):
+            return read_end(self.folder / supervisor.LOG)
+        return ""
+
+    def close(self) -> None:
+        self._watch = None
+        for pipe in (self._keeper.stdin, self._keeper.stdout):
+            if pipe is not None:
+                pipe.close()
+        self._keeper.wait()
+        self._open_folder.close()
+
+    def _connect(self, doing: str) -> socket.socket:
+        """A connection to the server's socket, as soon as it listens."""
+        until = time.monotonic() + _START_SECONDS
+        while True:
+            stream = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+            try:
+                stream.connect(self._socket)
+            except (FileNotFoundError, ConnectionRefusedError) as error:
+                stream.close()
+                if trouble := self.trouble(failed=False):
+                    last = self.read_log().rstrip().rpartition("\n")[2]
+                    if last.startswith("unshare"):
+                        raise NotIsolatedError(
+                            doing, f"this system does not allow the isolation ({last})"
+                        ) from error
+                    raise DrillInconclusiveError(doing, trouble.why) from error
+                if time.monotonic() > until:
+                    why = f"the server is not listening after {_START_SECONDS:g} s"
+                    raise DrillInconclusiveError(doing, why) from error
+                time.sleep(0.05)
+            else:
+                return stream
+
+
+def _configuration() -> dict[str, Any]:
+    """The server's configuration. It is read inside the folder, which is the server's root directory."""
+    long = {"http_read_timeout": "24h", "http_idle_timeout": "24h", "max_request_duration": "24h"}
+    # With the unseal key alone, the drill makes itself a root token.
+    without_token = {"disable_unauthed_generate_root_endpoints": False}
+    return {
+        "storage": {"raft": {"path": "/data", "node_id": "drill", "performance_multiplier": "1"}},
+        "listener": [
+            {"unix": {"address": f"/{supervisor.SOCKET}", "tls_disable": True, **long, **without_token}},
+            # Without a TCP listener a server has no address for its cluster.
+            {"tcp": {"address": "127.0.0.1:8200", "tls_disable": True}},
+        ],
+        "api_addr": "http://127.0.0.1:8200",
+        "cluster_addr": "https://127.0.0.1:8201",
+        "disable_mlock": True,
+        "ui": False,
+        # Vault 2 has this setting in place of the listener's.
+        "enable_unauthenticated_access": ["generate-root"],
+    }
+
+
+class ServerWatch:
+    """Follows one run of the server, whose log begins at `offset`."""
+
+    def __init__(self, pid: int, log: Path, offset: int) -> None:
+        self.pid = pid
+        self._log = log
+        self._offset = offset
+        self._limit = self._gave_up = self._crash = self._last = ""
+
+    def trouble(self, *, failed: bool) -> ServerTrouble | None:
+        """See the port. A server may survive a limit, so that only counts after something has `failed`."""
+        status = _exit_status(self.pid)
+        self._read_on()
+        if self._limit and (failed or self._gave_up or status is not None):
+            return ServerTrouble(
+                f"this machine hit a resource limit or an I/O error: {self._limit}", of_machine=True
+            )
+        if status is None:
+            return ServerTrouble(self._gave_up, of_machine=False) if self._gave_up else None
+        if os.WIFSIGNALED(status):
+            name = signal.strsignal(os.WTERMSIG(status)) or "unknown"
+            why = f"the server was killed by a signal ({name.lower()}); the machine may be out of memory"
+            return ServerTrouble(why, of_machine=True)
+        # After SIGTERM a server ends in order, with the code 0.
+        why = f"the server exited: {self._crash or self._last or 'no message'}"
+        return ServerTrouble(why, of_machine=status == 0)
+
+    def _read_on(self) -> None:
+        with self._log.open("rb") as log:
+            log.seek(self._offset)
+            for raw in log:
+                self._offset += len(raw) if raw.endswith(b"\n") else 0
+                line = raw.decode("utf-8", "replace").strip()
+                self._last = line[:300] or self._last
+                if limit := _LIMIT.search(line):
+                    self._limit = limit[0]
+                elif (gave_up := _GAVE_UP.search(line)) and not _PASSING.search(line):
+                    self._gave_up = f"{gave_up[1]}: {gave_up[2][:300]}"
+                elif _CRASH.match(line):
+                    self._crash = self._crash or self._last
+
+
+def read_end(log: Path) -> str:
+    """The end of a log."""
+    with log.open("rb") as file:
+        file.seek(max(0, file.seek(0, os.SEEK_END) - _LOG_END))
+        return file.read().decode("utf-8", "replace")
+
+
+def _exit_status(pid: int) -> int | None:
+    """The status as from `waitpid`; None while the process runs. The keeper leaves it a zombie."""
+    try:
+        # proc_pid_stat(5). The state follows the name, which is in brackets and may contain any character.
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    except (FileNotFoundError, ProcessLookupError):
+        return int(signal.SIGKILL)  # it went with its keeper
+    return int(fields[49]) if fields[0] == "Z" else None

@@ -1,0 +1,73 @@
+"""The files in which `serve` leaves its options and its findings about itself for `status` and `health`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+import msgspec
+
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.health.finding import Finding
+from bao_backup.core.health.fleet import decode_findings, encode_findings
+from bao_backup.ownership import open_file, why_of
+
+FILE = "findings.jsonl"
+OPTIONS_FILE = "options.json"
+
+
+def _readable(path: str, flags: int) -> int:
+    return open_file(path, flags, 0o666)
+
+
+def _replace(file: Path, text: str) -> None:
+    partial = file.with_suffix(".partial")
+    with open(partial, "w", encoding="utf-8", opener=_readable) as out:
+        out.write(text)
+    partial.replace(file)
+
+
+def publish_options(folder: Path, options: Mapping[str, str]) -> None:
+    """Leave the options that name the manager's files, for the commands in remedies."""
+    with suppress(OSError):  # the manager reports a state folder that cannot be written
+        _replace(folder / OPTIONS_FILE, json.dumps(options))
+
+
+def published_options(folder: Path) -> dict[str, str]:
+    """Those options. Empty for a manager of an earlier release: remedies then have a placeholder."""
+    try:
+        options = msgspec.json.decode((folder / OPTIONS_FILE).read_bytes(), type=dict[str, str])
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
+        return {}
+    return {name: value for name, value in options.items() if value.isprintable()}
+
+
+class PublishedFindings:
+    """The file of a state folder. It is no part of the database, since it must tell of a damaged one."""
+
+    def __init__(self, folder: Path) -> None:
+        self._file = folder / FILE
+        self._written: str | None = None
+
+    def write(self, findings: Sequence[Finding]) -> None:
+        """Replace the file if the findings have changed. On a full disk, the next call tries again."""
+        text = encode_findings(findings)
+        if text == self._written:
+            return
+        try:
+            _replace(self._file, text)
+        except OSError:
+            return  # the manager reports a state folder that cannot be written
+        self._written = text
+
+    def read(self) -> list[Finding]:
+        """The findings. Raises ConfigurationError if the file exists and cannot be read."""
+        try:
+            return decode_findings(self._file.read_text(encoding="utf-8", errors="replace"))
+        except FileNotFoundError:
+            return []
+        except OSError as error:
+            why, hint = why_of(error, self._file), "run this command as the manager's user"
+            raise ConfigurationError(f"read {self._file}", why, hint=hint) from error

@@ -1,0 +1,276 @@
+"""The entities, groups and MFA rules of a running server (https://openbao.org/api-docs/secret/identity/)."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+from bao_backup.adapters.openbao.secrets.folder import ServerFolder
+from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.core.barrier.mounts import POLICIES
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.errors.restore import SecretWriteUnknownError
+from bao_backup.core.secrets.bindings import Method, Survey
+from bao_backup.core.secrets.identities import Alias, Identity, MfaRule, StoredIdentities
+from bao_backup.core.secrets.item import Item, Stage
+from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
+from bao_backup.core.secrets.roles import AUTH
+
+IDENTITY = "identity/"
+_ENTITY_ALIASES, _GROUP_ALIASES, _MFA_RULES = "entity-alias", "group-alias", "mfa/login-enforcement/"
+_ACCESSORS = "auth_method_accessors"
+
+
+class LiveMount(NamedTuple):
+    """What tells a mount from an earlier one at the same path."""
+
+    accessor: str = ""
+    local: bool = False
+    type: str = ""
+
+
+def find_live_mount(session: Session, namespace: str, path: str) -> LiveMount:
+    """The mount at a whole path. It has no accessor while it is yet to be enabled.
+
+    Any permission in the mount suffices. Raises SecretNotWrittenError.
+    """
+    if session.is_absent(path):
+        return LiveMount()
+    inner = path.removeprefix(namespace)
+    found = session.read(f"{namespace}sys/internal/ui/mounts/{inner}", optional=True)
+    if found is None:
+        table = session.read(f"{namespace}sys/{'auth' if inner.startswith(AUTH) else 'mounts'}") or {}
+        found = table.get(inner.removeprefix(AUTH)) or {}
+    return LiveMount(found.get("accessor", ""), bool(found.get("local")), found.get("type", ""))
+
+
+class ServerDirectory:
+    """The `LiveDirectory` of a namespace."""
+
+    def __init__(
+        self, session: Session, namespace: str, stored: StoredIdentities, *, restores: bool, overwrites: bool
+    ) -> None:
+        """`restores`, `overwrites`: whether the same restore writes missing policies, and changed ones."""
+        self._session, self._namespace, self._stored = session, namespace, stored
+        self._restores, self._overwrites = restores, restores and overwrites
+        self._engine = namespace + IDENTITY
+        self._read: dict[str, dict[str, Any] | None] = {}
+        self._denials: dict[Right, str] = {}
+
+    def survey(self) -> Survey:
+        """List the aliases and MFA rules. What cannot be read is None, with the reason."""
+        survey = Survey(self, None, None, self._denied)
+        if table := self._get(f"{self._namespace}sys/auth"):
+            survey = survey._replace(enabled={method.get("accessor", "") for method in table.values()})
+        try:
+            aliases = [*_list_aliases(self._session, self._engine, of_group=False)]
+            aliases += _list_aliases(self._session, self._engine, of_group=True)
+            survey = survey._replace(aliases=aliases)
+        except SecretNotWrittenError as error:
+            survey = survey._replace(why_no_aliases=error.why)
+        try:
+            return survey._replace(mfa_rules=[*self._mfa_rules()])
+        except SecretNotWrittenError as error:
+            return survey._replace(why_no_mfa_rules=error.why)
+
+    def entity(self, identifier: str) -> Identity | None:
+        """See `Directory`."""
+        fields = self._get(f"{self._engine}entity/id/{identifier}")
+        return _identity(fields, "direct_group_ids") if fields else self._stored.entity(identifier)
+
+    def group(self, identifier: str) -> Identity | None:
+        """See `Directory`."""
+        fields = self._get(f"{self._engine}group/id/{identifier}")
+        return _identity(fields, "parent_group_ids") if fields else self._stored.group(identifier)
+
+    def policy(self, name: str) -> str:
+        """See `Directory`."""
+        stored = self._stored.policy(name)
+        fields = None if stored and self._overwrites else self._get(f"{self._namespace}{POLICIES}{name}")
+        return str(fields.get("policy", "")) if fields else stored
+
+    def lacks_group(self, identifier: str) -> bool:
+        """See `LiveDirectory`."""
+        return self._lacks(f"{self._engine}group/id/{identifier}")
+
+    def lacks_policy(self, name: str) -> bool:
+        """See `LiveDirectory`. One that the backup lacks, too, has restricted nobody."""
+        if self._restores or not self._stored.policy(name):
+            return False
+        return self._lacks(f"{self._namespace}{POLICIES}{name}")
+
+    def why_hidden(self, alias: Alias) -> str:
+        """See `LiveDirectory`."""
+        folder = f"{self._engine}{'group' if alias.of_group else 'entity'}/id/"
+        return "" if self._get(folder + alias.owner) else f"the token lacks read on {folder}*"
+
+    def _lacks(self, path: str) -> bool:
+        return self._get(path) is None and not self._why_denied(Right(path, "read"))
+
+    def _get(self, path: str) -> dict[str, Any] | None:
+        if path not in self._read:
+            self._read[path] = self._session.read(path, optional=True)
+        return self._read[path]
+
+    def _mfa_rules(self) -> Iterator[MfaRule]:
+        # A list also has the rules of other namespaces, which are not found here.
+        for name in self._session.list(self._engine + _MFA_RULES):
+            if fields := self._session.read(self._engine + _MFA_RULES + name):
+                identities = _texts(fields, "identity_entity_ids") + _texts(fields, "identity_group_ids")
+                yield MfaRule(
+                    name, _texts(fields, _ACCESSORS), _texts(fields, "auth_method_types"), identities
+                )
+
+    def _denied(self, subject: Alias | MfaRule) -> str:
+        return self._why_denied(Right(self._engine + _write_path(subject), "update"))
+
+    def _why_denied(self, right: Right) -> str:
+        if right not in self._denials:
+            try:
+                self._denials[right] = f"the token lacks {right}" if self._session.lacking([right]) else ""
+            except SecretNotWrittenError as error:
+                self._denials[right] = error.why
+        return self._denials[right]
+
+
+def alias_item(namespace: str, method: Method, alias: Alias) -> Item:
+    """The item that binds an alias to the method. Its name is the path of the old alias."""
+    body: dict[str, Any] = {"name": alias.name, "canonical_id": alias.owner}
+    if alias.of_group:
+        body["id"], who = alias.id, f"the group {alias.name}"
+    else:
+        body["custom_metadata"] = dict(alias.custom_metadata or {})
+        who = f"the login {alias.name}" if method.role_ids is None else "an AppRole"
+    return Item(
+        f"{namespace}{IDENTITY}{_write_path(alias)}/id/{alias.id}",
+        body,
+        {"methods": {method.path: method.old_accessor}},
+        note=f"rebinds {who} of {method.path} to its {'external group' if alias.of_group else 'entity'}",
+        stage=Stage.BASIS,
+    )
+
+
+def mfa_item(namespace: str, methods: Iterable[Method], rule: MfaRule) -> Item:
+    """The item that makes an MFA rule apply to these methods again."""
+    old = {method.path: method.old_accessor for method in methods}
+    note = f"reapplies the MFA rule to {', '.join(old)}"
+    if {*rule.accessors} - {*old.values()}:
+        note += "; the server removes any other disabled methods from the rule"
+    return Item(namespace + IDENTITY + _write_path(rule), {}, {"methods": old}, note=note, stage=Stage.BASIS)
+
+
+class Binder(ServerFolder):
+    """Writes the items of `alias_item` and `mfa_item` in one namespace. Only missing bindings have one."""
+
+    #: An MFA rule is read back. An alias has no field that a server could ignore.
+    verifies_writes = True
+
+    def __init__(self, session: Session, namespace: str) -> None:
+        super().__init__(session, namespace + IDENTITY, "")
+        self._namespace = namespace
+        self._lock = threading.Lock()
+        self._accessors: dict[str, str] = {}
+        self._owners: dict[tuple[str, str], str] | None = None
+
+    def names(self) -> Iterator[str]:
+        """None."""
+        return iter(())
+
+    def look(self, item: Item) -> Found:  # noqa: ARG002 - the port's
+        """`write` checks again itself."""
+        return Found(Presence.MISSING, guarded=True)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
+        """None: a binding that the token may not write has no item."""
+        return ()
+
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
+        """Bind to the accessors that the methods have now."""
+        try:
+            return self._bind(item)
+        except SecretWriteUnknownError as error:  # only a new plan reads bindings
+            return f"the server may not have stored it ({error.why}); rerun the command to find out"
+
+    def _bind(self, item: Item) -> str:
+        accessors = {old: self._accessor(path) for path, old in item.settings["methods"].items()}
+        if item.name.startswith(_MFA_RULES):
+            return self._write_mfa_rule(self.path(item.name), accessors)
+        (accessor,), folder = accessors.values(), item.name.partition("/")[0]
+        # The server would take an alias of this name away from the entity that has it.
+        if folder == _ENTITY_ALIASES and (owner := self._owner(accessor, item.data["name"])):
+            return "" if owner == item.data["canonical_id"] else CONFLICT
+        body = item.data | {"mount_accessor": accessor}
+        return self._session.post(self.path(folder), body, secrets=[item.data["name"]])
+
+    def _accessor(self, method: str) -> str:
+        with self._lock:
+            if method not in self._accessors:
+                self._accessors[method] = find_live_mount(self._session, self._namespace, method).accessor
+            return self._accessors[method]
+
+    def _owner(self, accessor: str, name: str) -> str:
+        """The entity that has an alias. The first write lists them again: the plan may be old by then."""
+        with self._lock:
+            if self._owners is None:
+                aliases = _list_aliases(self._session, self._engine, of_group=False)
+                self._owners = {(alias.accessor, alias.name.lower()): alias.owner for alias in aliases}
+            return self._owners.get((accessor, name.lower()), "")
+
+    def _write_mfa_rule(self, path: str, accessors: dict[str, str]) -> str:
+        """A server refuses a rule that names a disabled method, so such accessors go."""
+        rule = self._session.read(path)
+        if rule is None:
+            return CONFLICT
+        named = _texts(rule, _ACCESSORS)
+        if table := self._session.read(f"{self._namespace}sys/auth", optional=True):
+            enabled = {method.get("accessor") for method in table.values()}
+            attempts = [[accessor for accessor in named if accessor in enabled]]
+        else:  # only the server's refusal shows whether the old method still exists
+            attempts = [[*named], [accessor for accessor in named if accessor not in accessors]]
+        for kept in attempts:
+            wanted = [*dict.fromkeys([*kept, *accessors.values()])]
+            body = {"mfa_method_ids": rule.get("mfa_method_ids"), _ACCESSORS: wanted}
+            if not (refusal := self._session.post(path, body, secrets=())):
+                stored = _texts(self._session.read(path) or {}, _ACCESSORS)
+                return "" if {*wanted} <= {*stored} else "the server did not store the new accessor"
+        return (
+            refusal if table else f"{refusal}; finding that accessor needs read on {self._namespace}sys/auth"
+        )
+
+
+def _list_aliases(session: Session, engine: str, *, of_group: bool) -> Iterator[Alias]:
+    folder = _GROUP_ALIASES if of_group else _ENTITY_ALIASES
+    for identifier, fields in session.list_details(f"{engine}{folder}/id/").items():
+        yield Alias(
+            identifier,
+            fields["name"],
+            fields["mount_accessor"],
+            fields["canonical_id"],
+            of_group,
+            fields.get("custom_metadata"),
+            fields.get("mount_path", ""),
+        )
+
+
+def _write_path(subject: Alias | MfaRule) -> str:
+    if isinstance(subject, MfaRule):
+        return _MFA_RULES + subject.name
+    return _GROUP_ALIASES if subject.of_group else _ENTITY_ALIASES
+
+
+def _identity(fields: dict[str, Any], groups: str) -> Identity:
+    accessor = (fields.get("alias") or {}).get("mount_accessor", "")
+    return Identity(
+        fields["id"],
+        fields["name"],
+        _texts(fields, "policies"),
+        _texts(fields, groups),
+        disabled=bool(fields.get("disabled")),
+        accessor=accessor,
+        has_metadata=bool(fields.get("metadata")),
+    )
+
+
+def _texts(fields: dict[str, Any], name: str) -> tuple[str, ...]:
+    return tuple(fields.get(name) or ())

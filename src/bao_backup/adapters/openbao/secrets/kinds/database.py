@@ -1,0 +1,298 @@
+"""Database connections and their roles (https://openbao.org/api-docs/secret/databases/).
+
+All is read from records, since no API returns a connection's password. No refusal quotes the server: a
+driver's error may hold the password.
+"""
+
+from __future__ import annotations
+
+from abc import abstractmethod
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+from urllib.parse import unquote
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.secrets.kind import Fields, Kind, Part, StoredEngine, unknown_form
+from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES
+from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.adapters.openbao.secrets.write_errors import Reason
+from bao_backup.core.secrets.fields import UnknownFieldsError, decode_record, is_set
+from bao_backup.core.secrets.item import Item, Stage
+from bao_backup.core.secrets.kv import read_data
+from bao_backup.core.secrets.plan import Found, Presence
+
+_CONNECTIONS = "config/"
+_SECOND = 10**9
+_CREDENTIAL_TYPES = {0: "password", 1: "rsa_private_key", 2: "client_certificate"}
+_URL = "connection_url"
+_DETAILS, _POLICY = "connection_details", "password_policy"
+#: What a plugin adds to the details by itself.
+_DERIVED = "supported_credential_types"
+_ENTERPRISE_FLAGS = ("skip_static_role_import_rotation", "disable_automated_rotation")
+_STALE = "the database is down, or the password was rotated after the backup"
+_ROTATION = "error setting credentials"
+_REASONS = (
+    Reason(
+        "error verifying connection",
+        f"the server cannot log in to the database with these credentials: {_STALE}; try a newer backup",
+    ),
+    Reason("is not an allowed role", "the role is not in the allowed_roles of its connection; add it there"),
+    Reason(
+        "failed to find entry for connection",
+        "its connection is missing on the server; restore the connection first",
+    ),
+    Reason("no password policy found", "its password policy is missing on the server"),
+    Reason("failed to generate password", "the server cannot generate a password with its password policy"),
+    Reason("unsupported credential_type", "the connection's plugin does not support its credential_type"),
+    Reason("names must be unique", "a role and a static role cannot share a name; use --into"),
+    Reason(
+        "cannot update static account username", "the role on the server has a different user; use --into"
+    ),
+    Reason((_ROTATION, "failed to connect"), f"its connection cannot log in: {_STALE}"),
+    # PostgreSQL's codes for an undefined object, and for a missing privilege.
+    Reason((_ROTATION, "SQLSTATE 42704"), "its user does not exist in the database; recreate the user"),
+    Reason((_ROTATION, "SQLSTATE 42501"), "the connection's user is not allowed to change that password"),
+    Reason(
+        _ROTATION,
+        "the database rejected the new password; check that the user exists, and check rotation_statements",
+    ),
+)
+
+
+class _Connection(msgspec.Struct):
+    plugin_name: str
+    connection_details: dict[str, Any]
+    plugin_version: str = ""
+    allowed_roles: list[str] | None = None
+    root_credentials_rotate_statements: list[str] | None = None
+    password_policy: str = ""
+    #: Only Vault has the rest, and only its Enterprise edition sets the rotation.
+    verify_connection: bool = True
+    skip_static_role_import_rotation: bool = False
+    disable_automated_rotation: bool = False
+    rotation_schedule: str = ""
+    rotation_window: int = 0
+    rotation_period: int = 0
+    rotation_policy: str = ""
+
+
+class _Statements(msgspec.Struct):
+    creation: list[str] = []
+    revocation: list[str] = []
+    rollback: list[str] = []
+    renewal: list[str] = []
+    rotation: list[str] = []
+
+
+class _Account(msgspec.Struct):
+    username: str
+    rotation_period: int = 0
+    rotation_schedule: str = ""
+    rotation_window: int = 0
+    self_managed_password: str = ""
+    #: The state of the rotation, which no API takes.
+    password: Any = None
+    private_key: Any = None
+    last_vault_rotation: Any = None
+    next_vault_rotation: Any = None
+    schedule: Any = None
+    revoke_user_on_delete: Any = None
+
+
+class _Role(msgspec.Struct):
+    db_name: str
+    statements: dict[str, Any]
+    default_ttl: int
+    max_ttl: int
+    name: str = ""
+    credential_type: int = 0
+    credential_config: dict[str, Any] | None = None
+    static_account: dict[str, Any] | None = None
+    skip_import_rotation: bool = False
+
+
+class _Records(Fields):
+    """A folder of the API whose items are read from the storage folder `stored`."""
+
+    stored: str
+    creates = "create"
+    blocks = quotes_server = False
+    reasons = _REASONS
+
+    @abstractmethod
+    def decode(self, name: str, text: bytes) -> Item:
+        """Raises DecodeError or UnknownFieldsError for an unknown form."""
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
+        """From the records. A role without a password policy has that of its connection."""
+        inherited = {
+            connection: (read_data(text) or {}).get(_POLICY)
+            for connection, text in backup.records(_CONNECTIONS)
+        }
+        for each, text in backup.records(self.stored):
+            if name in (None, each):
+                try:
+                    item = self.decode(each, text)
+                except (msgspec.DecodeError, UnknownFieldsError) as error:
+                    item = unknown_form(each, error)
+                own = (item.data.get("credential_config") or item.data).get(_POLICY)
+                policy = own or inherited.get(item.data.get("db_name", ""))
+                yield replace(item, needs=(*item.needs, PASSWORD_POLICIES + policy)) if policy else item
+
+    def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
+        """The roles of a connection."""
+        items = self.load(backup, None) if prefix == _CONNECTIONS else ()
+        return (item for item in items if item.absent or name in (None, item.data["db_name"]))
+
+
+class Connections(_Records):
+    """The server logs in before it stores one, so a stale password never replaces a valid one."""
+
+    stored = _CONNECTIONS
+    stage: int = Stage.BASIS
+    hidden = frozenset({"password", "private_key", "service_account_json"})
+    ignored = frozenset({"verify_connection"})
+    has_schema = False  # the plugin gets all other fields
+
+    def decode(self, name: str, text: bytes) -> Item:
+        """The details of the plugin stand beside the other fields."""
+        record = decode_record(text, _Connection)
+        data = record.connection_details | {
+            "plugin_name": record.plugin_name,
+            "plugin_version": record.plugin_version,
+            "allowed_roles": record.allowed_roles or [],
+            "root_rotation_statements": record.root_credentials_rotate_statements or [],
+            "password_policy": record.password_policy,
+            "verify_connection": record.verify_connection,
+        }
+        notes = [
+            "its password is not rotated, but the server resumes due rotations and revocations of leases"
+        ]
+        if record.rotation_schedule or record.rotation_period or record.rotation_policy:
+            notes.append("its password rotation schedule is not restored")
+        notes += (f"{name} is not restored" for name in _ENTERPRISE_FLAGS if getattr(record, name))
+        return Item(name, data, note="; ".join(notes))
+
+    def read(self, name: str) -> dict[str, Any] | None:
+        """In the form of a write."""
+        if (fields := super().read(name)) is None:
+            return None
+        statements = {"root_rotation_statements": fields.get("root_credentials_rotate_statements")}
+        return (fields.get(_DETAILS) or {}) | fields | statements
+
+    def look(self, item: Item) -> Found:
+        """Say when nothing proves the password."""
+        found = super().look(item)
+        if found.presence is Presence.MISSING and not item.data["verify_connection"]:
+            return replace(found, warning="its password is not tested, because verify_connection is off")
+        return found
+
+    def body(self, item: Item, found: Found) -> dict[str, Any]:
+        """An overwrite is always verified. The server keeps each detail that it is not sent."""
+        if not found.state:
+            return super().body(item, found)
+        added = dict.fromkeys(_added_details(item, self.read(item.name) or {}), "")
+        return super().body(item, found) | added | {"verify_connection": True}
+
+    def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
+        """Also the details that only the server has."""
+        return sorted([*super().differing(item, fields), *_added_details(item, fields)])
+
+    def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
+        """The server masks a password in the URL, and escapes what else it takes for a URL."""
+        visible, unseen = super().split(item, fields)
+        ours, theirs = unquote(str(visible.get(_URL))), unquote(str(fields.get(_URL)))
+        before, masked, after = theirs.partition(":xxxxx@")
+        if masked and ours.startswith(f"{before}:") and ours.endswith(f"@{after}"):
+            del visible[_URL]
+            unseen.append(f"the password in {_URL}")
+        elif ours == theirs:
+            visible.pop(_URL, None)
+        return visible, unseen
+
+
+class Roles(_Records):
+    """Roles that create users. A write does not reach the database."""
+
+    stored = "role/"
+
+    def decode(self, name: str, text: bytes) -> Item:
+        """Durations are stored in nanoseconds."""
+        record = decode_record(text, _Role)
+        statements = decode_record(record.statements, _Statements)
+        data = {
+            "default_ttl": record.default_ttl // _SECOND,
+            "max_ttl": record.max_ttl // _SECOND,
+            "creation_statements": statements.creation,
+            "revocation_statements": statements.revocation,
+            "rollback_statements": statements.rollback,
+            "renew_statements": statements.renewal,
+        }
+        note = "leases are not restored: users whose leases were force-revoked remain in the database"
+        return Item(name, _common(record) | data, note=note)
+
+
+class StaticRoles(_Records):
+    """Roles that rotate one user's password. The server rotates it for each new role, so they come last."""
+
+    stored = "static-role/"
+    stage: int = Stage.ITEM + 1
+
+    def decode(self, name: str, text: bytes) -> Item:
+        """It has a period or a schedule."""
+        record = decode_record(text, _Role)
+        if record.static_account is None:
+            return unknown_form(name)
+        account = decode_record(record.static_account, _Account)
+        if account.self_managed_password:
+            return Item(name, absent="the role manages its own password: recreate it", left_out=True)
+        rotation = {
+            "rotation_period": account.rotation_period // _SECOND,
+            "rotation_schedule": account.rotation_schedule,
+            "rotation_window": account.rotation_window // _SECOND,
+        }
+        statements = decode_record(record.statements, _Statements)
+        data: dict[str, Any] = {"username": account.username, "rotation_statements": statements.rotation}
+        data |= {field: value for field, value in rotation.items() if value}
+        return Item(name, _common(record) | data, needs=(self._engine + _CONNECTIONS + record.db_name,))
+
+    def look(self, item: Item) -> Found:
+        """The plan names the rotation."""
+        found, user = super().look(item), item.data["username"]
+        if found.presence is Presence.MISSING:
+            loss = f"the server rotates the password of {user} immediately: clients must read the new one"
+            return replace(found, loss=loss)
+        return replace(found, warning=f"the server rotates the password of {user} if a rotation is due")
+
+
+def _added_details(item: Item, fields: Mapping[str, Any]) -> list[str]:
+    details = fields.get(_DETAILS) or {}
+    return [name for name in details.keys() - {*item.data, _DERIVED} if is_set(details[name])]
+
+
+def _common(record: _Role) -> dict[str, Any]:
+    if record.credential_type not in _CREDENTIAL_TYPES:
+        raise UnknownFieldsError(["credential_type"])
+    return {
+        "db_name": record.db_name,
+        "credential_type": _CREDENTIAL_TYPES[record.credential_type],
+        "credential_config": record.credential_config,
+    }
+
+
+def _parts(session: Session, engine: str) -> Sequence[Part]:
+    return (
+        Connections(session, engine, _CONNECTIONS),
+        Roles(session, engine, "roles/"),
+        StaticRoles(session, engine, "static-roles/"),
+    )
+
+
+DATABASE = Kind(
+    _parts,
+    dict.fromkeys((Connections.stored, Roles.stored, StaticRoles.stored), "")
+    | {"wal/": "a rotation was in progress, so the password in the database may differ from the backup's"},
+    uses_password_policies=True,
+)

@@ -1,0 +1,173 @@
+"""Folders of KV engines in a running server (https://openbao.org/api-docs/secret/kv/)."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Iterator
+from typing import Any, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.secrets.folder import ServerFolder, digest_of
+from bao_backup.adapters.openbao.secrets.session import NO_SERVER, Session
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.secrets.item import Item, same_value
+from bao_backup.core.secrets.kv_plan import (
+    EngineConfig,
+    Held,
+    ServerMetadata,
+    Write,
+    compare,
+    describe_lifetime,
+    unstored_metadata,
+    writes_of,
+)
+from bao_backup.core.secrets.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.values import prepare_for_threads
+
+T = TypeVar("T")
+
+prepare_for_threads(ServerMetadata, EngineConfig)
+
+
+class _KvFolder(ServerFolder, ABC):
+    """`mismatch` says what follows if the backup's engine has another version. Each step repeats it."""
+
+    def __init__(self, session: Session, engine: str, folder: str, mismatch: str) -> None:
+        super().__init__(session, engine, folder)
+        self._mismatch = mismatch
+
+    def look(self, item: Item) -> Found:
+        """Compare it with the server's."""
+        found = self._compare(item)
+        warning = "; ".join(filter(None, (self._mismatch, found.warning)))
+        # A plan shows warnings only for writes, but applications miss an unchanged secret, too.
+        notes = (found.note, self._mismatch if found.presence is Presence.SAME else "")
+        return replace(found, warning=warning, note="; ".join(filter(None, notes)))
+
+    @abstractmethod
+    def _compare(self, item: Item) -> Found: ...
+
+
+class PlainFolder(_KvFolder):
+    """A folder of KV version 1. It has neither check-and-set nor metadata."""
+
+    def names(self) -> Iterator[str]:
+        """The names of all secrets."""
+        return self._walk(self.path(""))
+
+    def _compare(self, item: Item) -> Found:
+        """Compare the values."""
+        data = self._session.read(self.path(item.name))
+        warning = "the metadata is not restored: KV version 1 has none" if item.settings else ""
+        warning = "; ".join(filter(None, (warning, describe_lifetime(item, 0))))
+        if data is None:
+            return Found(Presence.MISSING, warning=warning)
+        presence, loss = (
+            (Presence.SAME, "") if same_value(item.data, data) else (Presence.DIFFERENT, REPLACED)
+        )
+        return Found(presence, {"digest": digest_of(data)}, warning=warning, loss=loss)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """One right on the secret."""
+        return [Right(self.path(item.name), "update" if found.state else "create")]
+
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
+        """Send the value."""
+        return self._session.post(self.path(item.name), item.data)
+
+
+class VersionedFolder(_KvFolder):
+    """A folder of KV version 2. A value becomes a new version, with check-and-set.
+
+    Args:
+        session: the server.
+        engine: the path of the engine with its namespace.
+        folder: what stands before each name in the engine.
+        mismatch: see `_KvFolder`.
+        overwrite: whether metadata that the server has is replaced.
+        blind: write each value without comparing it, which needs no right to read it.
+
+    Attributes:
+        config: the settings of the engine, if they are known.
+    """
+
+    def __init__(
+        self, session: Session, engine: str, folder: str, mismatch: str, *, overwrite: bool, blind: bool
+    ) -> None:
+        super().__init__(session, engine, folder, mismatch)
+        self._overwrite = overwrite
+        self._blind = blind
+        self.config = self._read_config()
+
+    def names(self) -> Iterator[str]:
+        """The names of all secrets, also of deleted ones."""
+        return self._walk(self._api("metadata", ""))
+
+    def _compare(self, item: Item) -> Found:
+        """Compare the current version and the metadata."""
+        path = self._api("metadata", item.name)
+        metadata = self._decode(path, self._session.read(path), ServerMetadata)
+        held = self._held(item) if metadata and metadata.current_version else Held.NOTHING
+        config = self.config
+        if config and metadata and metadata.recoverable and held is not Held.SAME:
+            config = self._read_config()  # the limit may have been lowered since the plan
+        return compare(item, metadata, held, config, overwrite=self._overwrite)
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:
+        """The first write of a new secret creates it, and each other one is an update."""
+        return [
+            Right(self._api(write.part, item.name), "update" if number or found.state["exists"] else "create")
+            for number, write in enumerate(writes_of(item, found))
+        ]
+
+    def write(self, item: Item, found: Found) -> str:
+        """Send value and metadata."""
+        done: list[Write] = []
+        for write in writes_of(item, found):
+            if refusal := self._session.post(self._api(write.part, item.name), write.body):
+                has_value = any(each.part == "data" for each in done)
+                return f"the value was written, but not the metadata: {refusal}" if has_value else refusal
+            done.append(write)
+        return ""
+
+    def read_back(self, item: Item, seen: Found) -> str:
+        """Compare what was written. A token that may not read the value still sees its version."""
+        version, unconfirmed = seen.state["version"] + 1, seen.state["value"]
+        if unconfirmed:
+            answer = self._session.read(self._api("data", item.name), optional=True) or {}
+            if (answer.get("metadata") or {}).get("version") == version:
+                if not same_value(item.data, answer.get("data"), rounded=True):
+                    return "the server stored a different value"
+                unconfirmed = False
+        if not (unconfirmed or seen.state["changes"]):
+            return ""
+        path = self._api("metadata", item.name)
+        metadata = self._decode(path, self._session.read(path), ServerMetadata)
+        if metadata is None or (unconfirmed and metadata.current_version < version):
+            return "the server accepted it, but it is missing"
+        changed = unstored_metadata(item, seen, metadata)
+        return f"the server stored it with different {', '.join(changed)}" if changed else ""
+
+    def _held(self, item: Item) -> Held:
+        if self._blind:
+            return Held.OTHER
+        # The server's clock decides whether a version has expired.
+        answer: dict[str, Any] = self._session.read(self._api("data", item.name)) or {}
+        if answer.get("data") is None:
+            return Held.NOTHING
+        return Held.SAME if same_value(item.data, answer["data"], rounded=True) else Held.OTHER
+
+    def _read_config(self) -> EngineConfig | None:
+        path = f"{self._engine}config"
+        return self._decode(path, self._session.read(path, optional=True), EngineConfig)
+
+    def _decode(self, path: str, answer: dict[str, Any] | None, form: type[T]) -> T | None:
+        try:
+            return None if answer is None else msgspec.convert(answer, form, str_keys=True)
+        except msgspec.ValidationError:
+            raise SecretNotWrittenError(f"read {path} at {self._session.address}", NO_SERVER) from None
+
+    def _api(self, part: str, name: str) -> str:
+        return f"{self._engine}{part}/{self._folder}{name}"

@@ -1,0 +1,134 @@
+"""The ACL policies of a namespace in a running server (https://openbao.org/api-docs/system/policies/).
+
+The password policies of a namespace (https://openbao.org/api-docs/system/policies-password/).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from functools import cached_property
+from typing import Any
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.errors import is_unknown_token
+from bao_backup.adapters.openbao.secrets.folder import ServerFolder, digest_of
+from bao_backup.adapters.openbao.secrets.kind import Fields, StoredEngine
+from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.core.barrier.mounts import POLICIES
+from bao_backup.core.secrets.fields import unknown_form
+from bao_backup.core.secrets.item import Item, Stage, differing
+from bao_backup.core.secrets.kv import read_data
+from bao_backup.core.secrets.plan import REPLACED, Found, Presence, Right
+from bao_backup.core.secrets.policies import policy_fields
+
+#: The check-and-set value for a policy that must not exist yet. Only OpenBao checks it.
+_NEW = -1
+
+#: In an item's `needs`, a kind names a policy by this path alone. Its namespace is added later.
+PASSWORD_POLICIES = "sys/policies/password/"  # noqa: S105 - a path
+_STORED = "password_policy/"
+
+
+class PolicyFolder(ServerFolder):
+    """The policies whose names begin with the folder."""
+
+    def names(self) -> Iterator[str]:
+        """The names of all policies but `root`, which is not stored. Servers list them without folders."""
+        names = (name for name in self._session.list(self._engine) if name != "root")
+        return (name.removeprefix(self._folder) for name in names if name.startswith(self._folder))
+
+    def look(self, item: Item) -> Found:
+        """Compare the rules, and the options that the server knows."""
+        answer = self._session.read(self.path(item.name))
+        if answer is None:
+            return Found(Presence.MISSING, plan_warning=self._lockout_warning(item))
+        fields = policy_fields(answer)
+        known = item.data if "version" in answer else {"policy": item.data["policy"]}
+        changed = ["rules" if name == "policy" else name for name in differing(known, fields)]
+        state = {"digest": digest_of(fields), "cas": answer.get("version")}
+        if not changed:
+            return Found(Presence.SAME, state)
+        note = f"different {', '.join(changed)} on the server"
+        if self._folder + item.name == "default":
+            note += "; logins get this policy unless their role opts out"
+        return Found(Presence.DIFFERENT, state, note, loss=REPLACED, plan_warning=self._lockout_warning(item))
+
+    def _lockout_warning(self, item: Item) -> str:
+        if self._folder + item.name not in self._own_policies:
+            return ""
+        return (
+            f"this restore's token has the policy {self.path(item.name)}, and the backup's rules apply "
+            "immediately: if they allow less, later writes fail and you may need a different login"
+        )
+
+    @cached_property
+    def _own_policies(self) -> Collection[str]:
+        """The policies of this namespace that the session's token has, as far as it may know them."""
+        namespace = self._engine.removesuffix(POLICIES)
+        token = self._session.read(f"{namespace}auth/token/lookup-self", optional=True) or {}
+        if token.get("namespace_path", "") != namespace:
+            return ()
+        return {*(token.get("policies") or ()), *(token.get("identity_policies") or ())}
+
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
+        """Servers ask for `update` also for a new policy."""
+        return [Right(self.path(item.name), "update")]
+
+    def write(self, item: Item, found: Found) -> str:
+        """Send the policy."""
+        version = found.state.get("cas", _NEW)
+        return self._session.post(
+            self.path(item.name), item.data | ({} if version is None else {"cas": version})
+        )
+
+
+class PasswordPolicies(Fields):
+    """They are read from the records of the namespace's system mount."""
+
+    stage = Stage.RESTRICTION
+    blocks = False
+    defaults: Mapping[str, Any] = {"entropy_source": "platform"}
+
+    def __init__(self, session: Session, namespace: str) -> None:
+        super().__init__(session, namespace, PASSWORD_POLICIES)
+
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
+        """A record has the fields of the API."""
+        records: Iterable[tuple[str, bytes | None]]
+        records = backup.records(_STORED) if name is None else [(name, backup.record(_STORED + name))]
+        for stored, text in records:
+            if text is not None:
+                fields = read_data(text)
+                yield Item(stored, fields) if fields else unknown_form(stored)
+
+    def read(self, name: str) -> dict[str, Any] | None:
+        """Servers answer with an error for a policy that they lack."""
+        if self._session.is_absent(self.path(name)) or self._status(name) == 404:
+            return None
+        return super().read(name)
+
+    def look(self, item: Item) -> Found:
+        """A token for an engine alone still restores that engine, while the policy is there."""
+        if not item.beside:
+            return super().look(item)
+        if not self._session.is_absent(self.path(item.name)) and self._status(item.name) == 403:
+            note = (
+                "the token is not allowed to read it; if it is missing, passwords cannot be generated with it"
+            )
+            return Found(Presence.NOT_COMPARED, note=note)
+        found = super().look(item)
+        if found.presence is Presence.DIFFERENT:
+            return replace(
+                found,
+                note=f"{found.note}; other engines may use it, so restore it by its own path to replace it",
+            )
+        return found
+
+    def _status(self, name: str) -> int:
+        path = self.path(name)
+        doing = f"read {path} at {self._session.address}"
+        reply = self._session.call(doing, "GET", path)
+        if is_unknown_token(reply):
+            raise self._session.refused(doing, reply, f"read on {path}")
+        return reply.status

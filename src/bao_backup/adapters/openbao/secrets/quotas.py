@@ -1,0 +1,35 @@
+"""The quotas of a running server (https://openbao.org/api-docs/system/rate-limit-quotas/)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from bao_backup.adapters.openbao.secrets.kind import Fields
+from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.secrets.item import Item
+from bao_backup.core.secrets.plan import Right
+from bao_backup.core.secrets.quotas import QUOTAS
+
+
+class QuotaFolder(Fields):
+    """All quotas. A name begins with the quota's type."""
+
+    has_schema = False  # each type has its own
+
+    def __init__(self, session: Session) -> None:
+        super().__init__(session, "", QUOTAS)
+        self.defaults = {"group_by": "ip"}
+
+    def names(self) -> Iterator[str]:
+        """None: the other quotas belong to other mounts."""
+        return iter(())
+
+    def why_not_restorable(self, quota: Item) -> str:
+        """What the token or the server lacks for a quota. Empty if it can be restored."""
+        try:
+            self._session.read(quota.name)
+            lacking = self.lacking([Right(quota.name, "update")])
+        except SecretNotWrittenError as error:
+            return error.why
+        return f"the token lacks {lacking[0]}" if lacking else ""

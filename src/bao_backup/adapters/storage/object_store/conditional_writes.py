@@ -1,0 +1,177 @@
+"""Conditional writes of small objects: only if the key is free, or only in place of a known object.
+
+Some stores do not support conditions. Then the object is checked first and written afterwards, so another
+program may write in between. Source: Amazon S3 User Guide, "Add preconditions to S3 operations with
+conditional requests".
+
+Finds out whether a write has arrived although it seemed to fail.
+
+If the answer to a write is lost, the store refuses its retry: the object exists, or the upload has ended.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import TYPE_CHECKING, NamedTuple, TypeVar
+
+import obstore
+from isal.isal_zlib import crc32
+
+from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.http.connection import call_with_retries
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import (
+    ObjectChangedError,
+    ObjectExistsError,
+    ObjectLockedError,
+    ObjectNotFoundError,
+    StorageError,
+)
+from bao_backup.core.storage.objects import Stored
+from bao_backup.ports import Store
+
+if TYPE_CHECKING:
+    # The library has these types only for type checkers.
+    from obstore import ObjectMeta, PutMode, PutResult, UpdateVersion
+    from obstore.store import ObjectStore
+
+T = TypeVar("T")
+
+
+class ObjectOptions(NamedTuple):
+    """The options for each new object of a store."""
+
+    attributes: Mapping[str, str] | None
+    tags: Mapping[str, str] | None
+
+
+class SmallObjects:
+    """Writes small objects into one bucket; any thread may."""
+
+    def __init__(
+        self, client: ObjectStore, translator: Translator, options: ObjectOptions, target: Target
+    ) -> None:
+        self._target = target
+        self.client = client
+        self._translator = translator
+        self._options = options
+        #: False once the store has refused a condition.
+        self.conditional = True
+
+    def ask(self, verb: str, key: str, request: Callable[[], T]) -> T:
+        """Call the library, and retry the failures that it does not retry. Raises StorageError."""
+
+        def attempt() -> T:
+            with self._translator.doing(verb, key):
+                return request()
+
+        return call_with_retries(attempt, self._target)
+
+    def head(self, key: str) -> ObjectMeta:
+        """Describe an object. Raises ObjectNotFoundError, or another StorageError."""
+        return self.ask("inspect", key, lambda: obstore.head(self.client, key))
+
+    def create(self, key: str, body: bytes) -> PutResult:
+        """Write an object if there is none. Raises ObjectExistsError, or another StorageError."""
+        try:
+            result = self.ask("create", key, lambda: self._put(key, body, "create"))
+        except StorageError as error:
+            # Some stores check a lock before the condition, or have a code of their own for it.
+            if type(error) in (ObjectLockedError, StorageError) and self._is_seen(key):
+                raise self._exists(key, error.retries) from error
+            raise
+        if result is not None:
+            return result
+        with suppress(ObjectNotFoundError):
+            self.head(key)
+            raise self._exists(key)
+        return self.ask("create", key, lambda: self._write(key, body, "overwrite"))
+
+    def replace(self, stored: Stored, body: bytes) -> PutResult:
+        """Replace the object `stored`. Raises ObjectChangedError, or another StorageError."""
+        key = stored.key
+        seen: UpdateVersion = {}
+        if stored.etag is not None:
+            seen["e_tag"] = stored.etag
+        if stored.version is not None:
+            seen["version"] = stored.version
+        try:
+            result = self.ask("upload", key, lambda: self._put(key, body, seen))
+            if result is not None:
+                return result
+            if read_etag(self.head(key)["e_tag"]) != stored.etag:
+                raise ObjectChangedError(
+                    self._translator.named("upload", key), "the object was replaced in the meantime"
+                )
+            return self.ask("upload", key, lambda: self._write(key, body, "overwrite"))
+        except ObjectNotFoundError as error:
+            raise ObjectChangedError(error.doing, "the object was deleted in the meantime") from error
+
+    def _put(self, key: str, body: bytes, mode: PutMode) -> PutResult | None:
+        """Write an object under a condition. None if the store does not support conditions."""
+        if self.conditional:
+            try:
+                return self._write(key, body, mode)
+            except Exception as error:
+                if not self._translator.refuses_conditions(error):
+                    raise
+                self.conditional = False
+        return None
+
+    def _write(self, key: str, body: bytes, mode: PutMode) -> PutResult:
+        options = self._options
+        return obstore.put(
+            self.client,
+            key,
+            body,
+            attributes=dict(options.attributes) if options.attributes else None,
+            tags=dict(options.tags) if options.tags else None,
+            mode=mode,
+            use_multipart=False,
+        )
+
+    def _is_seen(self, key: str) -> bool:
+        try:
+            self.head(key)
+        except StorageError:
+            return False
+        return True
+
+    def _exists(self, key: str, retries: int = 0) -> ObjectExistsError:
+        error = ObjectExistsError(self._translator.named("create", key), "the object already exists")
+        error.retries = retries
+        return error
+
+
+def read_etag(text: str | None) -> str | None:
+    """The entity tag in the format of headers (RFC 9110, section 8.8.3). None if it is missing.
+
+    Some answers have no quotes around it: Azure's listings, and Ceph's for a completed upload. Some are
+    empty.
+    """
+    value = (text or "").strip().removeprefix("W/").strip('"')
+    return f'"{value}"' if value else None
+
+
+def find_arrived(store: Store, key: str, size: int, crc: int) -> Stored | None:
+    """The object at `key`, if it has this size and CRC-32. None also if it cannot be read."""
+    with suppress(StorageError):
+        there = store.head(key)
+        if there.size == size:
+            found = 0
+            for chunk in store.get(key, etag=there.etag):
+                found = crc32(chunk, found)
+            return there if found == crc else None
+    return None
+
+
+def write_once(store: Store, key: str, body: bytes, write: Callable[[], Stored]) -> Stored:
+    """Call `write`, a conditional write of `body`. A retry that only met its own first attempt succeeds."""
+    try:
+        return write()
+    except (ObjectExistsError, ObjectChangedError, ObjectLockedError) as error:
+        arrived = find_arrived(store, key, len(body), crc32(body)) if error.retries else None
+        if arrived is None:
+            raise
+        return arrived

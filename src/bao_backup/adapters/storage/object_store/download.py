@@ -1,0 +1,89 @@
+"""Reads one object in chunks, and continues after broken connections."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+import obstore
+
+from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.object_store.conditional_writes import SmallObjects, read_etag
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.storage import (
+    ObjectChangedError,
+    StorageError,
+    StorageUnavailableError,
+)
+from bao_backup.core.storage.settings import MIB
+
+if TYPE_CHECKING:
+    # The library has these types only for type checkers.
+    from obstore import GetOptions, GetResult
+    from obstore.store import ObjectStore
+
+#: Attempts to continue a broken read that makes no progress.
+READ_TRIES = 3
+
+#: Bytes of each chunk.
+CHUNK = MIB
+
+
+class ObjectReading:
+    """The state of reading one object: which object it is, and how much was read."""
+
+    def __init__(self, key: str, etag: str | None) -> None:
+        self._key = key
+        self.etag = etag
+        self.offset = 0
+        self._size: int | None = None
+
+    @property
+    def done(self) -> bool:
+        return self._size is not None and self.offset >= self._size
+
+    def chunks(self, small: SmallObjects, translator: Translator, target: Target) -> Iterator[bytes]:
+        """The object's chunks. Raises StorageError."""
+        doing, tries = translator.named("read", self._key), 0
+        while not self.done:
+            before = self.offset
+            try:
+                chunks = small.ask("read", self._key, partial(self.open, small.client, doing))
+                while True:
+                    with translator.doing("read", self._key):
+                        chunk = next(chunks, None)
+                    if chunk is None:
+                        break
+                    self.offset += len(chunk)
+                    yield chunk
+                self.check_end(doing)
+            except StorageError as error:
+                tries = 1 if self.offset > before else tries + 1
+                if not (error.transient and self.etag) or tries >= READ_TRIES:
+                    raise
+                time.sleep(target.first_retry_pause * 2**tries)
+
+    def open(self, client: ObjectStore, doing: str) -> Iterator[bytes]:
+        """Request the rest of the same object."""
+        options: GetOptions = {}
+        if self.etag is not None:
+            options["if_match"] = self.etag
+        if self.offset:
+            options["range"] = {"offset": self.offset}
+        result: GetResult = obstore.get(client, self._key, options=options)
+        meta = result.meta
+        etag = read_etag(meta["e_tag"])
+        if None not in (self.etag, etag) and etag != self.etag:
+            raise ObjectChangedError(doing, "the object was replaced while it was being read")
+        if result.range[0] != self.offset:
+            raise InternalError(doing, f"requested byte {self.offset}, but got byte {result.range[0]}")
+        self.etag, self._size = etag or self.etag, meta["size"]
+        return iter(result.stream(min_chunk_size=CHUNK))
+
+    def check_end(self, doing: str) -> None:
+        """Raise an error if the stream ended early."""
+        if not self.done:
+            raise StorageUnavailableError(doing, f"the download ended at byte {self.offset} of {self._size}")

@@ -1,0 +1,396 @@
+"""`bao-backup list`: reads the catalogue of backups from the store. It needs no manager.
+
+`bao-backup list --others`: the snapshots that other tools stored in the target.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import shlex
+from collections.abc import Iterable, Sequence
+from datetime import UTC, datetime
+from itertools import islice
+from typing import Any, NamedTuple
+
+import click
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.cli.commands.barrier.key_generations import list_keys
+from bao_backup.cli.selection.backups import time_options
+from bao_backup.cli.selection.cluster import (
+    ClusterSelection,
+    selection_options,
+)
+from bao_backup.cli.selection.location import with_real_target
+from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.target import (
+    OpenTarget,
+    SelectedBackups,
+    describe_others,
+    elsewhere,
+    open_target,
+    select_backups,
+)
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import age_order, catalogue_of_all
+from bao_backup.core.catalog.names import named_statements, parse_attestation_key, plain_key, short_name
+from bao_backup.core.catalog.selection import Selection, good_backups, of_one_slot
+from bao_backup.core.catalog.unmanaged import other_snapshots
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.retention.continuity import AFTER_RESTORE
+from bao_backup.core.snapshot.contents import Inventory, SnapshotMeta
+from bao_backup.core.text import age_in_words, count_in_words, size_in_words, time_in_words
+from bao_backup.core.verify.levels import Level
+from bao_backup.executor.targets.enclosing import location_url
+from bao_backup.flows.catalog.find import LATEST, describe_nearby, native_first
+from bao_backup.flows.catalog.unmanaged import describe_sharing
+from bao_backup.flows.retention.holds import describe_loss
+from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.targets.lookup import Lookup
+from bao_backup.ports import Store
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_pairs,
+    print_table,
+    write_out,
+)
+from bao_backup.terminal.progress import LogReporter
+
+key_argument = click.argument("key", metavar="BACKUP")
+
+
+def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
+    """The most important fact about a backup. "stored", "pinned", "archived" and marked ones count.
+
+    With `signed_only`, one without any signature is "unsigned". Signatures are not checked.
+    """
+    pinned = backup.pinned_until is not None and backup.pinned_until > now
+    states = {
+        "lost": backup.lost,
+        "damaged": backup.damaged,
+        "unproven": not backup.proven,
+        "misdated": backup.misdated,
+        "unsigned": signed_only and not any(map(_is_signature, backup.attestations)),
+        "forked": backup.forked,
+        "shrunk": backup.shrunk,
+        "archived": backup.archived,
+        "pinned": pinned,
+    }
+    return next((state for state, is_so in states.items() if is_so), Level.STORED)
+
+
+def _is_signature(name: str) -> bool:
+    parsed = parse_attestation_key(name)
+    return parsed is not None and parsed.what == AttestationKind.TAKEN
+
+
+LIST_EPILOG = """\b
+Examples:
+  bao-backup list --config clusters.yaml
+  bao-backup list --config clusters.yaml --state unproven --output json
+  bao-backup list --target s3://backups/team-a --all-clusters --since 36h
+  bao-backup list --target "s3://backups?endpoint=https://s3.example" \\
+    --cluster default/vault --latest
+Other commands take a backup's ID, any unique prefix of it, or its key.
+With --target, credentials come from the environment (AWS_ACCESS_KEY_ID, ...)
+or from --credentials.
+"""
+
+
+class ListedBackup(NamedTuple):
+    """A backup with its cluster's name."""
+
+    namespace: str
+    cluster: str
+    backup: StoredBackup
+
+
+@click.command("list", epilog=LIST_EPILOG)
+@selection_options
+@output_option
+@click.option("--all-clusters", is_flag=True, help="List the backups of every cluster in the target.")
+@time_options
+@click.option(
+    "--state",
+    type=click.Choice([Level.STORED.value, "unproven", "proven"]),
+    metavar="[stored|unproven]",
+    help="Only backups with a valid receipt (stored), or only the others (unproven).",
+)
+@click.option("--limit", type=click.IntRange(min=1), metavar="N", help="Only the newest N of each cluster.")
+@click.option("--latest", is_flag=True, help="Only the newest good backup of each cluster.")
+@click.option("--keys", is_flag=True, help="Show which unseal keys open each backup. Reads every receipt.")
+@click.option("--others", is_flag=True, help="List the snapshots of other tools in the target instead.")
+def list_command(  # noqa: PLR0913 - one for each option
+    *,
+    source: ClusterSelection,
+    output: str,
+    all_clusters: bool,
+    selection: Selection,
+    state: str | None,
+    limit: int | None,
+    latest: bool,
+    keys: bool,
+    others: bool,
+) -> None:
+    """List backups, newest first."""
+    if latest and state == "unproven":
+        why = "--latest always selects a stored backup"
+        raise ConfigurationError("select backups", why, hint="omit --state, or use --limit 1")
+    selection = replace(
+        selection,
+        proven=None if state is None else state != "unproven",
+        limit=limit,
+        latest=latest,
+    )
+    if others:
+        if keys or not selection.is_all:
+            why = "--others cannot be combined with filters or --keys"
+            raise ConfigurationError("select backups", why, hint="omit the other options")
+        list_others(open_target(source), output)
+    elif all_clusters:
+        if keys:
+            hint = "name one with --cluster"
+            raise ConfigurationError("select backups", "--keys works for one cluster only", hint=hint)
+        _list_all(source, selection, output)
+    elif keys:
+        list_keys(select_backups(source), selection, output)
+    else:
+        _list_one(source, selection, output)
+
+
+def _list_one(source: ClusterSelection, selection: Selection, output: str) -> None:
+    selected = select_backups(source, tiers=True)
+    if lookup := lookup_of(source, selected, tiers=True):
+        _list_across(lookup, selected, selection, output)
+        return
+    with announcing_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
+        every = selected.backups()
+    backups = _selected_of(every, selection, selected.store)
+    if sharing := describe_sharing(selected.store, of_one_slot(every)):
+        print_message(f"warning: {sharing}")
+    if not every:
+        for remark in filter(
+            None, (describe_nearby(selected.store, selected.prefix), describe_others(selected.target))
+        ):
+            print_message(one_line(remark))
+    if output == "json":
+        print_json(_as_json(selected.store.location, selected.prefix, backups, list(map(_entry, backups))))
+        return
+    rows = _rows(backups, signed_only=bool(selected.trusted))
+    print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL)
+    _print_total(backups, shlex.quote(location_url(selected.target.target, selected.prefix)))
+    _tell_left_out(len(every) - len(backups))
+    _tell_of_restore(selected.store, every)
+    if count := sum(backup.archived for backup in backups):
+        print_message(f"{count} archived: bao-backup download ID FILE prints the command that thaws one")
+
+
+def _selected_of(every: Sequence[StoredBackup], selection: Selection, store: Store) -> Sequence[StoredBackup]:
+    """The selected backups. Only --latest reads receipts, since they tell which backups were moved."""
+    if not selection.latest:
+        return selection.of(every)
+    good = good_backups(filter(selection.wants, every), any_class=selection.kind is not None)
+    found = native_first(store, good, lambda warning: print_message(one_line(f"warning: {warning}")))
+    return [backup for backup, _ in islice(found, 1)]
+
+
+def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str) -> None:
+    """Each backup once, as the first target that has it knows it, with the state of each copy."""
+    targets = lookup.targets
+    # Plain --latest is the backup that other commands call so, and waits only for the targets they wait for.
+    is_latest = selection == Selection(latest=True)
+    newest = lookup.newest() if is_latest else None
+    answered = targets.wait_for(targets.deciding if newest else targets.names)
+    answered += targets.within_grace(targets.others) if newest else []
+    if not answered:
+        raise targets.silent[PRIMARY]
+    if is_latest and newest is None and (holder := lookup.describe_holder(LATEST, PRIMARY)):
+        print_message(f"neither the primary target nor a fallback has a good backup, but {holder}")
+    now, signed_only = datetime.now(UTC), bool(selected.trusted)
+    copies: dict[str, dict[str, StoredBackup]] = {}
+    for target in answered:
+        for backup in target.backups:
+            there = copies.setdefault(plain_key(backup.key), {})
+            if backup.good or target.name not in there:
+                there[target.name] = backup
+    if selection.latest:
+        deciding = {each.name for each in answered if each.decides}
+        copies = {key: each for key, each in copies.items() if deciding & each.keys()}
+    every = sorted((next(iter(each.values())) for each in copies.values()), key=age_order, reverse=True)
+    backups = selection.of(every) if not is_latest else (newest.current.backup,) if newest else ()
+    if output == "json":
+        entries = [
+            _entry(backup)
+            | {"targets": {name: {"good": each.good} for name, each in copies[plain_key(backup.key)].items()}}
+            for backup in backups
+        ]
+        listing = _as_json(answered[0].store.location, selected.prefix, backups, entries)
+        print_json(listing | {"silentTargets": list(targets.silent)})
+        return
+    rows = [
+        (
+            *row[:-1],
+            ", ".join(
+                name if each.good else f"{name} ({state_in_words(each, now, signed_only=False)})"
+                for name, each in copies[plain_key(row[-1])].items()
+            ),
+            row[-1],
+        )
+        for row in _rows(backups, signed_only=signed_only)
+    ]
+    print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
+    _print_total(backups, count_in_words(len(answered), "target"))
+    _tell_left_out(len(every) - len(backups))
+    _tell_of_restore(answered[0].store, answered[0].backups)
+
+
+def _tell_of_restore(store: Store, backups: Sequence[StoredBackup]) -> None:
+    """Explain the state "shrunk" after a restore. Without one, the listing stays the only request."""
+    undone = any(named_statements(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
+    if undone and AFTER_RESTORE in (loss := describe_loss(store, backups)):
+        print_message(one_line(loss))
+
+
+def _list_all(source: ClusterSelection, selection: Selection, output: str) -> None:
+    if source.target is not None and source.cluster is not None:
+        why = "--cluster names one cluster, and --all-clusters means all"
+        raise ConfigurationError("choose clusters", why, hint="omit one of them")
+    target = dataclasses.replace(open_target(source), tiers=True)
+    found = target.clusters()
+    if not found and (real := with_real_target(source)) != source:
+        target = dataclasses.replace(open_target(real), tiers=True)
+        # Credentials for a cluster's folder may not list the whole target.
+        found = catalogue_of_all(target.objects(select_backups(real).prefix), target.path_prefix)
+    listed = [
+        ListedBackup(each.namespace, each.cluster, backup)
+        for each in found
+        if each.path_prefix == target.path_prefix
+        for backup in selection.of(each.backups)
+    ]
+    backups = [each.backup for each in listed]
+    if output == "json":
+        print_json(_as_json(target.store.location, target.path_prefix, backups, _with_names(listed)))
+    else:
+        rows = [
+            (each.namespace, each.cluster, *row)
+            for each, row in zip(listed, _rows(backups, signed_only=False), strict=True)
+        ]
+        print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL)
+        clusters = count_in_words(len({each[:2] for each in listed}), "cluster")
+        _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {clusters}")
+        every = sum(len(each.backups) for each in found if each.path_prefix == target.path_prefix)
+        _tell_left_out(every - len(backups))
+    if not found and (others := describe_others(target)):
+        print_message(others)
+    for other in elsewhere(target, found):
+        print_message(f"there are more backups below {other}: give that as --target to list them")
+
+
+def _print_total(backups: Sequence[StoredBackup], where: str, of: str = "") -> None:
+    total = f"{_count(backups)}{of} in {where}, {_size(backups)}"
+    print_message(total if backups else f"no backups found in {where}")
+
+
+def _entry(backup: StoredBackup) -> dict[str, Any]:
+    return {**msgspec.to_builtins(backup), "id": short_name(backup.key)}
+
+
+def _tell_left_out(count: int) -> None:
+    if count:
+        print_message(f"the filters exclude {count_in_words(count, 'backup')}")
+
+
+COLUMNS = ("ID", "TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY")
+#: What a narrow terminal leaves out. The ID names a backup without its key.
+OPTIONAL = ("KEY", "AGE", "CLASS", "TAKEN")
+
+
+def _rows(backups: Iterable[StoredBackup], *, signed_only: bool) -> list[tuple[str, ...]]:
+    now = datetime.now(UTC)
+    return [
+        (
+            short_name(backup.key),
+            time_in_words(backup.taken),
+            age_in_words(backup.taken, now),
+            size_in_words(backup.size),
+            state_in_words(backup, now, signed_only=signed_only),
+            backup.kind or "-",
+            backup.key,
+        )
+        for backup in backups
+    ]
+
+
+def _as_json(
+    location: str, prefix: str, backups: Sequence[StoredBackup], entries: object
+) -> dict[str, object]:
+    size = sum(backup.size for backup in backups)
+    head = {"location": location, "prefix": prefix, "count": len(backups), "size": size}
+    return {**head, "backups": entries}
+
+
+def _with_names(listed: Iterable[ListedBackup]) -> list[dict[str, Any]]:
+    return [
+        {"namespace": namespace, "cluster": cluster, **_entry(backup)}
+        for namespace, cluster, backup in listed
+    ]
+
+
+def _count(backups: Sequence[StoredBackup]) -> str:
+    return count_in_words(len(backups), "backup")
+
+
+def _size(backups: Iterable[StoredBackup]) -> str:
+    return size_in_words(sum(backup.size for backup in backups))
+
+
+def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
+    """Print the contents of a snapshot."""
+    print_pairs(
+        (
+            ("raft index, term", f"{meta.index}, {meta.term}"),
+            ("snapshot id", meta.id),
+            ("servers", ", ".join(f"{s.id} {s.address} ({s.suffrage})" for s in meta.servers)),
+            ("newest version", inventory.server_version),
+            ("seal", inventory.seal_in_words),
+            ("own seals", inventory.sealed_namespaces_in_words),
+            ("barrier key term", str(inventory.barrier_term or "")),
+            ("entries", f"{inventory.entries}, {size_in_words(inventory.size)}"),
+            (
+                "inventory",
+                "" if inventory.complete else "incomplete: the snapshot has records in an unknown format",
+            ),
+        )
+    )
+    write_out("")
+    rows = [
+        (area.name, str(area.entries), size_in_words(area.size))
+        for area in sorted(inventory.areas, key=lambda area: -area.size)
+    ]
+    print_table(("AREA", "ENTRIES", "SIZE"), rows, right=("ENTRIES", "SIZE"))
+
+
+def list_others(target: OpenTarget, output: str) -> None:
+    """Print the objects with other names than ours that look like snapshots, the newest first."""
+    listed = other_snapshots(target.store.list(target.path_prefix))
+    found = sorted(listed, key=lambda each: (each.modified, each.key), reverse=True)
+    if output == "json":
+        objects = [{"key": each.key, "size": each.size, "modified": each.modified} for each in found]
+        print_json({"location": target.store.location, "count": len(found), "objects": objects})
+        return
+    rows = [(time_in_words(each.modified), size_in_words(each.size), each.key) for each in found]
+    print_table(("STORED", "SIZE", "KEY"), rows, right=("SIZE",))
+    if not found:
+        print_message(f"no snapshots of other tools found in {target.location}")
+        return
+    print_message(
+        f"{count_in_words(len(found), 'object')} in {target.location} named like a snapshot; "
+        "none was read: bao-backup inspect KEY verifies one"
+    )

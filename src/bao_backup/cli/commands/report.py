@@ -1,0 +1,130 @@
+"""`bao-backup report`: what the store proves about a cluster's backups, for an auditor."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import nullcontext
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import click
+
+from bao_backup.cli.selection.all_targets import each_target, secondary_names
+from bao_backup.cli.selection.cluster import ClusterSelection, open_document, selection_options
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.catalog.selection import parse_moment
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.report.formatting import (
+    COLUMNS,
+    LIMITS,
+    cells,
+    deleted_checks,
+    further_tables,
+    summary,
+)
+from bao_backup.core.report.report import Report
+from bao_backup.flows.report.report import ReportFlow
+from bao_backup.terminal.output import (
+    print_error,
+    print_json,
+    print_message,
+    print_pairs,
+    print_table,
+    write_out,
+)
+from bao_backup.terminal.progress import LogReporter
+
+EPILOG = """\b
+Examples:
+  bao-backup report --config clusters.yaml --since 90d
+  bao-backup report --config clusters.yaml --output html > backups.html
+  bao-backup report --target s3://backups --cluster default/vault \\
+    --trusted-key signing.pub --output json
+The report is built from the store alone, including its history of deleted
+backups. With trusted keys, only signed statements count, and the report names
+the key of each signature.
+"""
+
+
+@click.command("report", epilog=EPILOG)
+@selection_options
+@click.option(
+    "--output",
+    "-o",
+    type=click.Choice(["table", "json", "html"]),
+    default="table",
+    show_default=True,
+    help="Output format. html is a single page for an auditor.",
+)
+@click.option(
+    "--since",
+    default="90d",
+    show_default=True,
+    metavar="TIME",
+    help="Start of the period: 2026-11-22T02:00:00Z, 2026-11-22 (UTC), or 90d (ago).",
+)
+@each_target(lambda options, _: options["output"] != "html")
+def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
+    """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO."""
+    now = datetime.now(UTC)
+    begin = parse_moment(since, now)
+    if begin >= now:
+        raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
+
+    def report_of(there: ClusterSelection) -> Report:
+        selected = select_backups(there, tiers=True)
+        return ReportFlow(selected.store, selected.trusted, begin, now).make(
+            selected.prefix, selected.backups(LogReporter())
+        )
+
+    if output == "html":
+        return _print_page(source, report_of)
+    (print_json if output == "json" else _print)(report_of(source))
+    return 0
+
+
+def _print_page(source: ClusterSelection, report_of: Callable[[ClusterSelection], Report]) -> int:
+    """One page for all targets. It begins with the first that answers, and names those that do not."""
+    from bao_backup.pages.report import format_page
+
+    names = secondary_names(source)
+    reports: dict[str, Report | str] = {}
+    code = 0
+    for name in (PRIMARY, *names):
+        try:
+            reports[name] = report_of(replace(source, target_name=name) if names else source)
+        except BaoBackupError as error:
+            if not names or isinstance(error, InterruptedRunError):
+                raise
+            failure = print_error(error, verbose=False)
+            reports[name], code = error.message, code or failure
+    for name, report in reports.items():
+        if isinstance(report, Report):
+            others = {other: each for other, each in reports.items() if other != name}
+            config = source.config if source.target is None else None
+            with open_document(config, source.cluster) if config else nullcontext() as document:
+                write_out(format_page(report, document, others, name))
+            break
+    return code
+
+
+def _print(report: Report) -> None:
+    print_pairs(summary(report))
+    write_out("")
+    if not report.backups:
+        write_out("No stored backup was taken in this period.")
+    print_table(
+        COLUMNS,
+        [cells(backup) for backup in report.backups],
+        right=("SIZE",),
+        text="WHY",
+        optional=("SIZE", "SIGNED BY"),
+    )
+    of_deleted = ("", ("Time", "Check", "Result", "Deleted backup", "Why"), deleted_checks(report))
+    for _, columns, rows in (of_deleted, *further_tables(report)):
+        if rows:
+            write_out("")
+            print_table([column.upper() for column in columns], rows, text=columns[-1].upper())
+    print_message(LIMITS)

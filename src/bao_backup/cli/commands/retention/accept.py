@@ -1,0 +1,81 @@
+"""`bao-backup accept`: lets retention continue after a backup that has shrunk or forked."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import UTC, datetime
+from functools import partial
+
+import click
+
+from bao_backup.adapters.audit_trail import current_user
+from bao_backup.cli.commands.catalog.list import key_argument
+from bao_backup.cli.commands.retention.pin import reason_option
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.prune_credentials import pruner_of
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT
+from bao_backup.flows.retention.release import accept_everywhere, names_of
+from bao_backup.ports import Store
+from bao_backup.terminal.output import output_option, print_message, print_result
+from bao_backup.terminal.progress import LogReporter
+
+EPILOG = """\b
+Examples:
+  bao-backup diff --config clusters.yaml 5c7ad90e latest
+  bao-backup accept --config clusters.yaml latest --reason "cleaned up"
+With --config, the hold ends in every reachable target. The next copy from the
+primary target ends it in the others.
+"""
+
+
+@click.command("accept", epilog=EPILOG)
+@selection_options
+@key_argument
+@reason_option
+@output_option
+def accept_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
+    """Accept that a backup has shrunk or forked, so that retention continues.
+
+    BACKUP is an ID from `list`, a key, or "latest". Review it first with `show` and `diff`.
+    """
+    selected = select_backups(source, key=key, others=False, stand_in=False)
+    backup = selected.find(key)
+    done = accept_everywhere(
+        _every_target(source),
+        backup.key,
+        selected.settings.inventory_drop_percent if selected.settings else DEFAULT_DROP_PERCENT,
+        by=current_user(),
+        reason=one_line(reason),
+        now=datetime.now(UTC),
+        signing_key=selected.signing_key,
+        pruner_of=partial(pruner_of, source),
+    )
+    for warning in done.warnings:
+        print_message(f"warning: {warning}")
+    targets = list(dict.fromkeys(entry.target for entry in done.ended))
+    where = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
+    then = (
+        f"retention still waits for {', '.join(names_of(done.left))}" if done.left else "retention continues"
+    )
+    answer = {
+        "key": backup.key,
+        "targets": targets,
+        "stillShrunk": list(dict.fromkeys(entry.backup.key for entry in done.left if entry.backup.shrunk)),
+        "stillForked": list(dict.fromkeys(entry.backup.key for entry in done.left if entry.backup.forked)),
+    }
+    print_result(output, f"{backup.key}\naccepted{where}: {then}", answer)
+
+
+def _every_target(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
+    """The store and the backups of each selected target that answers."""
+    first = select_backups(source)
+    lookup = lookup_of(source, first)
+    if lookup is None:
+        return {source.target_name or PRIMARY: (first.store, first.backups(LogReporter()))}
+    answered = lookup.targets.wait_for(lookup.targets.names)
+    return {target.name: (target.store, target.backups) for target in answered}

@@ -1,0 +1,108 @@
+"""`bao-backup pin` and `unpin`: protect a backup from retention."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import click
+import msgspec
+
+from bao_backup.adapters.audit_trail import current_user
+from bao_backup.cli.commands.catalog.list import key_argument
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.prune_credentials import pruner_of
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.backups import FOREVER
+from bao_backup.core.catalog.selection import describe_fault, parse_future
+from bao_backup.core.errors.base import one_line
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.retention.holds import Pin
+from bao_backup.core.text import time_in_words
+from bao_backup.flows.retention.pins import end_exemption, exempt_pinned, pin_backup
+from bao_backup.flows.retention.release import release
+from bao_backup.terminal.output import output_option, print_message, print_result
+
+PIN_EPILOG = """\b
+Examples:
+  bao-backup pin --config clusters.yaml latest --reason "before the migration"
+  bao-backup pin --config clusters.yaml 5c7ad90e --until 2027-03-31
+A pin is a small object beside the backup. It also exempts the backup from the
+store's lifecycle rules, or warns that it cannot. Anyone with delete permission
+can still delete the backup: only an object lock prevents that.
+"""
+UNPIN_EPILOG = """\b
+Examples:
+  bao-backup unpin --config clusters.yaml 5c7ad90e --reason "migration done"
+"""
+
+reason_option = click.option(
+    "--reason", default="", metavar="TEXT", help="Reason to record. `show` and `report` print it."
+)
+
+
+@click.command("pin", epilog=PIN_EPILOG)
+@selection_options
+@key_argument
+@click.option(
+    "--until",
+    metavar="TIME",
+    help="End of the pin: a date, a time, or a duration such as 90d. Default: forever.",
+)
+@reason_option
+@output_option
+def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason: str, output: str) -> None:
+    """Protect a backup from retention.
+
+    BACKUP is an ID from `list`, a key, or "latest".
+    """
+    now = datetime.now(UTC)
+    end = FOREVER if until in {None, "forever", "for ever"} else parse_future(until or "", now)
+    selected = select_backups(source, key=key, others=False, stand_in=False)
+    backup = selected.find(key)
+    if backup.lost:
+        hint = selected.describe_repair(backup.key) or "bao-backup list shows the other backups"
+        raise ConfigurationError(f"pin {backup.key}", describe_fault(backup), hint=hint)
+    pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
+    pin_backup(selected.store, backup, end, msgspec.json.encode(pin) + b"\n")
+    if warning := exempt_pinned(selected.store, selected.target.target, backup, end):
+        print_message(f"warning: {warning}")
+    print_result(output, f"{backup.key}\npinned {_until(end)}", {"key": backup.key, "pinnedUntil": end})
+
+
+@click.command("unpin", epilog=UNPIN_EPILOG)
+@selection_options
+@key_argument
+@reason_option
+@output_option
+def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: str) -> None:
+    """Remove a backup's pin, so that retention may delete it.
+
+    BACKUP is an ID from `list`, a key, or "latest". The next copy unpins it in the secondary target, too.
+    """
+    selected = select_backups(source, key=key, others=False, stand_in=False)
+    backup = selected.find(key)
+    if backup.pinned_until is None:
+        raise ConfigurationError(
+            f"unpin {backup.key}",
+            "the backup is not pinned",
+            hint="bao-backup list shows which backups are pinned",
+        )
+    if warning := end_exemption(selected.store, selected.target.target, backup):
+        print_message(f"warning: {warning}")
+    if warning := release(
+        selected.store,
+        backup,
+        AttestationKind.UNPINNED,
+        by=current_user(),
+        reason=one_line(reason),
+        now=datetime.now(UTC),
+        signing_key=selected.signing_key,
+        pruner=pruner_of(source, selected.target_name),
+    ):
+        print_message(f"warning: {warning}")
+    print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
+
+
+def _until(end: datetime) -> str:
+    return "forever" if end == FOREVER else f"until {time_in_words(end)}"

@@ -1,0 +1,196 @@
+"""`bao-backup prune`: applies the retention policy now."""
+
+from __future__ import annotations
+
+import functools
+from collections.abc import Callable
+from datetime import timedelta
+from pathlib import Path
+from typing import Any
+
+import click
+
+from bao_backup.cli.notifications import announce, announced
+from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
+from bao_backup.core.catalog.names import Task, short_name
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.resolve.overrides import retention_with
+from bao_backup.core.retention.plan import Plan
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.tasks import MARGIN, PRUNE_SECONDS
+from bao_backup.core.schedule.cron import check_time_zone
+from bao_backup.core.schedule.duration import parse_duration
+from bao_backup.core.text import size_in_words, time_in_words
+from bao_backup.executor.tasks.prune import PruneOrder
+from bao_backup.executor.tasks.runner import plan_task, run_task
+from bao_backup.executor.tasks.table import PRUNE
+from bao_backup.flows.retention.plan import JustifiedPlan
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_table,
+    quiet_option,
+    result_option,
+)
+from bao_backup.terminal.progress import LogReporter
+
+EPILOG = """\b
+Examples:
+  bao-backup prune --config clusters.yaml --dry-run
+  bao-backup prune --config clusters.yaml
+  bao-backup prune --target s3://backups --cluster default/vault \\
+    --keep-daily 7 --keep-monthly 12 --time-zone Europe/Berlin --dry-run
+Without rules in options, each target that has a policy is pruned.
+Backups without a receipt, such as those of the OpenBao operator, are an
+exception: they do not count for the other rules, and only --max-age deletes
+them, once they are a day old and there are --min-keep good backups.
+"""
+_COUNTS = ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly", "min_keep")
+
+
+def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
+    """Add the options of a retention policy, as the one argument `given`: the fields that are set."""
+
+    @functools.wraps(command)
+    def with_policy(*, max_age: str | None, time_zone: str | None, **options: Any) -> Any:
+        rules = {name: options.pop(name) for name in _COUNTS}
+        given: dict[str, Any] = {name: count for name, count in rules.items() if count is not None}
+        if max_age is not None:
+            given["max_age"] = _age(max_age)
+        if time_zone is not None:
+            check_time_zone(time_zone)
+            given["time_zone"] = time_zone
+        return command(given=given, **options)
+
+    with_policy = click.option(
+        "--time-zone",
+        metavar="ZONE",
+        help="Time zone of days, weeks and months, e.g. Europe/Berlin. Default: the document's, or UTC.",
+    )(with_policy)
+    with_policy = click.option(
+        "--max-age",
+        metavar="DURATION",
+        help="Delete backups older than this, e.g. 7d. Keep rules take precedence.",
+    )(with_policy)
+    for name in reversed(_COUNTS):
+        words = {
+            "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces the document's rules.",
+            "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
+            " document's, or 1.",
+        }
+        unit = name.removeprefix("keep_").replace("daily", "day").removesuffix("ly")
+        with_policy = click.option(
+            f"--{name.replace('_', '-')}",
+            type=click.IntRange(min=0 if name == "min_keep" else 1),
+            metavar="N",
+            help=words.get(name, f"Keep the newest backup of each of the last N {unit}s that have one."),
+        )(with_policy)
+    return with_policy
+
+
+def _age(text: str) -> timedelta:
+    age = parse_duration(text)
+    if age <= timedelta():
+        raise ConfigurationError(f"read --max-age {text!r}", "expected a positive duration")
+    return age
+
+
+@click.command("prune", epilog=EPILOG)
+@selection_options
+@output_option
+@policy_options
+@click.option(
+    "--cluster-id",
+    default="",
+    metavar="ID",
+    help="If clusters share the folder, prune the one with this ID. Default: that of the newest backup.",
+)
+@click.option("--dry-run", is_flag=True, help="Show what would be deleted and why, without deleting.")
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. The next prune continues.")
+@result_option
+@quiet_option
+@announced("prune")
+@each_target(lambda options, there: there.policy is not None and not options["given"])
+def prune_command(
+    *,
+    source: ClusterSelection,
+    output: str,
+    given: dict[str, Any],
+    cluster_id: str,
+    dry_run: bool,
+    timeout: str | None,
+    result: Path | None,
+    quiet: bool,
+) -> int:
+    """Delete the backups that the retention policy does not keep, and show why.
+
+    The newest good backup is never deleted. Nor are other tools' files, except the OpenBao operator's
+    backups, which are named like ours.
+    """
+
+    def load() -> PruneOrder:
+        selected = select_backups(source, Task.PRUNE)
+        policy = retention_with(selected.retention, selected.spec, given)
+        if output == "table" and not quiet and policy is not None and _has_keep_rules(policy):
+            print_message(f"keep rules use the time zone {policy.time_zone}")
+        return PruneOrder(selected, policy, cluster_id)
+
+    def show(justified: JustifiedPlan) -> None:
+        if output == "table":
+            _print_plan(justified.plan)
+
+    if dry_run:
+        justified = plan_task(PRUNE, load, result, LogReporter(quiet=quiet))
+        show(justified)
+        plan = justified.plan
+        print_message(f"{len(plan.kept)} to keep, {len(plan.dropped)} to drop; a dry run deletes nothing")
+        if output == "json":
+            print_json({"dryRun": True, "timeZone": plan.time_zone, "plan": plan.decisions, "outcome": None})
+        return 0
+    # A manager kills its run when the time is over: end before that, with a result.
+    seconds = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
+    done, ended = run_task(
+        PRUNE,
+        load,
+        seconds=lambda: seconds_of(timeout) or seconds,
+        pause=lambda: longest_pause(source),
+        result_file=result,
+        reporter=LogReporter(quiet=quiet),
+        on_plan=show,
+    )
+    announce(ended)
+    if not quiet:
+        print_message(done.summary)
+    if output == "json":
+        # With all fields, also empty ones.
+        outcome = {"kept": done.outcome.kept, "dropped": done.outcome.dropped, "failed": done.outcome.failed}
+        planned = {"timeZone": done.plan.time_zone, "plan": done.plan.decisions}
+        print_json({"dryRun": False, **planned, "outcome": outcome})
+    if done.error is not None:
+        raise done.error
+    return 0
+
+
+def _has_keep_rules(policy: RetentionPolicy) -> bool:
+    return any(rules.keep_rules for rules in (policy, policy.pre_upgrade) if rules is not None)
+
+
+def _print_plan(plan: Plan) -> None:
+    if not plan.decisions:
+        print_message("nothing to prune: the cluster has no backups in this target")
+    rows = [
+        (
+            "keep" if decision.keep else "drop",
+            time_in_words(decision.backup.taken),
+            size_in_words(decision.backup.size),
+            short_name(decision.backup.key),
+            decision.why,
+        )
+        for decision in plan.decisions
+    ]
+    columns = ("PLAN", "TAKEN", "SIZE", "ID", "WHY")
+    print_table(columns, rows, right=("SIZE",), text="WHY", optional=("TAKEN", "SIZE"))

@@ -1,0 +1,1 @@
+"""`bao-backup secrets` and its subcommands."""

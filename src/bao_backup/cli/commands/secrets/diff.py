@@ -1,0 +1,138 @@
+"""`bao-backup secrets diff`: compares the secrets of two backups. Prints values only on request."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from datetime import datetime
+from itertools import chain
+from typing import Any
+
+import click
+
+from bao_backup.cli.commands.secrets.formatting import value_text
+from bao_backup.cli.selection.secrets import report_gaps
+from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.core.errors.keys import SecretNotInBackupError
+from bao_backup.flows.secrets.diff import ComparedBackup, Difference, SecretSummary, compare_secrets
+from bao_backup.flows.secrets.diff_structure import StructuralChange, Subject, compare_structure, has_path
+from bao_backup.flows.secrets.spill import Repeatable
+from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
+from bao_backup.terminal.output import output_option
+
+EPILOG = """\b
+Examples:
+  bao-backup secrets diff ./monday.snap ./tuesday.snap --unseal-keys -
+  bao-backup secrets diff --config clusters.yaml 5c7ad90e latest secret/app \\
+    --unseal-keys keys.txt --values
+"""
+COLUMNS = ("CHANGE", "PATH", "VERSION", "STATE", "NOTE")
+
+
+@click.command("diff", epilog=EPILOG)
+@opening_options
+@output_option
+@click.argument("old", metavar="OLD")
+@click.argument("new", metavar="NEW")
+@click.argument("path", default="")
+@click.option("--values", is_flag=True, help="Also print the secret values of changed fields.")
+def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str, values: bool) -> None:
+    """Show which secrets were added, removed, changed or moved between two backups.
+
+    OLD and NEW are local files or stored backups. Without --values, only names and versions are printed. The
+    values of keys, CAs, connections and roles are never printed.
+
+    Namespaces, engines, auth methods and audit devices of every type are compared too. For everything else,
+    such as users, groups, MFA rules and quotas, the command names the area that changed. It ignores data that
+    changes in normal use, such as tokens, leases, secret IDs and issued certificates.
+    """
+    path = path.lstrip("/")
+    with opening.open_all(old, new, listing=True) as opened:
+        sides = [ComparedBackup(each.source, each.unsealed.keyrings) for each in opened]
+        differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
+        structure = [
+            _structure_row(change, values=values) for change in compare_structure(sides[0], sides[1], path)
+        ]
+        now = opened[0].source.context.clock.now()
+        rows = Repeatable(lambda: chain((_row(each, now, values=values) for each in differences), structure))
+        known = compared or not path or any(has_path(side, path) for side in sides)
+        with opened[0].reporter.aside():
+            if known and output == "json":
+                print_json_list(rows)
+            elif known:
+                columns = COLUMNS if structure else COLUMNS[:-1]
+                print_long_table(
+                    columns,
+                    rows,
+                    lambda row: _cells(row)[: len(columns)],
+                    text="NOTE",
+                    empty="no differences found",
+                )
+                write_lines(_field_lines(rows if values else ()))
+        report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
+        if not known:
+            raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
+
+
+def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:
+    """A change as it is printed in JSON. It has all fields of an item's row."""
+    row: dict[str, Any] = {
+        "change": change.change,
+        "kind": change.subject,
+        "namespace": change.location.namespace,
+        "path": change.location.path,
+        **dict.fromkeys(("oldVersion", "newVersion", "newState")),
+        "note": change.note,
+    }
+    if change.moved_from:
+        row["oldNamespace"], row["oldPath"] = change.moved_from
+    if values:
+        row["fields"] = {}
+    return row
+
+
+def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, Any]:
+    """A difference as it is printed in JSON. It has the changed fields with `values`."""
+    secret, new, value = difference.secret, difference.new, difference.new_value
+    versioned = new is not None and new.mount.unversioned_name(new.place) is None
+    row: dict[str, Any] = {
+        "change": difference.change,
+        "kind": Subject.ITEM,
+        "namespace": secret.mount.namespace,
+        "path": secret.mount.path + secret.name,
+        "oldVersion": _version(difference.old),
+        "newVersion": _version(new),
+        "newState": value.stock.describe(secret.state, now) if versioned else None,
+    }
+    if difference.old is not None and difference.old.path != secret.path:
+        row["oldNamespace"] = difference.old.mount.namespace
+        row["oldPath"] = difference.old.mount.path + difference.old.name
+    if values:
+        row["fields"] = _changed_fields(difference.old_value.fields, value.fields)
+    return row
+
+
+def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
+    versions = " to ".join(str(row[side]) for side in ("oldVersion", "newVersion") if row[side])
+    moved = f"{row['oldNamespace']}{row['oldPath']} to " if "oldPath" in row else ""
+    path = moved + row["namespace"] + row["path"]
+    return row["change"], path, versions or "-", row["newState"] or "-", row.get("note", "")
+
+
+def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
+    for row in rows:
+        for field, sides in row["fields"].items():
+            old, new = value_text(sides["old"]), value_text(sides["new"])
+            yield f"\n{row['namespace']}{row['path']} {field}\n- {old}\n+ {new}"
+
+
+def _changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
+    """Field -> its value before and after. None: that side does not have the field."""
+    return {
+        field: {"old": old.get(field), "new": new.get(field)}
+        for field in sorted({*old, *new})
+        if old.get(field) != new.get(field) or (field in old) != (field in new)
+    }
+
+
+def _version(secret: SecretSummary | None) -> int | None:
+    return secret.version or None if secret is not None else None

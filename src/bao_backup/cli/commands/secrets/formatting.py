@@ -1,0 +1,95 @@
+"""Formats secrets like `kv get`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from decimal import Decimal
+from typing import Any
+
+import msgspec
+
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.secrets.kv import Secret
+
+_GAP = "    "
+
+
+def secret_text(mount: Mount, name: str, secret: Secret) -> str:
+    """The whole secret: path, metadata if the engine has versions, and fields."""
+    if mount.is_policies:  # as `policy read`
+        return _without_controls(secret.data["policy"].replace("\r\n", "\n").strip())
+    parts = []
+    if secret.state is not None:
+        state = secret.state
+        path = f"{mount.path}data/{name}"
+        metadata = {
+            "created_time": state.created_time,
+            "custom_metadata": secret.custom or None,
+            "deletion_time": state.deletion_time or "n/a",
+            "destroyed": state.destroyed,
+            "version": state.version,
+        }
+        parts = [_titled("Secret Path", path), _table("Metadata", metadata)]
+    return "\n\n".join([*parts, _table("Data", secret.data)])
+
+
+def secret_json(secret: Secret) -> dict[str, Any]:
+    """The secret as the API returns it in `data`, so that the same filters work."""
+    if secret.state is None:
+        return {"data": secret.data}
+    state = secret.state
+    metadata = {
+        "created_time": state.created_time,
+        "custom_metadata": secret.custom or None,
+        "deletion_time": state.deletion_time,
+        "destroyed": state.destroyed,
+        "version": state.version,
+    }
+    return {"data": {"data": secret.data, "metadata": metadata}}
+
+
+def value_text(value: Any, *, rounded: bool = False) -> str:
+    """Format a value as Go does: true, <nil>, [a b], map[k:v].
+
+    `rounded`: numbers as KV version 2 returns them, which passes them through a 64-bit float.
+    """
+    if value is None:
+        return "<nil>"
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    if isinstance(value, int | msgspec.Raw):  # Raw: a fraction
+        number = str(value) if isinstance(value, int) else bytes(value).decode()
+        return _float_text(float(number)) if rounded else number
+    if isinstance(value, Mapping):
+        return f"map[{' '.join(f'{key}:{value_text(value[key], rounded=rounded)}' for key in sorted(value))}]"
+    if isinstance(value, Sequence) and not isinstance(value, str):
+        return f"[{' '.join(value_text(each, rounded=rounded) for each in value)}]"
+    return str(value)
+
+
+def _float_text(number: float) -> str:
+    """As Go writes it in JSON: the fewest digits, and an exponent only for very large and small numbers."""
+    return format(Decimal(repr(number)).normalize(), "f" if not number or 1e-6 <= abs(number) < 1e21 else "e")
+
+
+def _table(title: str, rows: Mapping[str, Any]) -> str:
+    """Two columns below a title of the same width."""
+    width = max([len("Key"), *map(len, rows)])
+    lines = [("Key", "Value"), ("---", "-----"), *((key, value_text(rows[key])) for key in sorted(rows))]
+    body = "\n".join(f"{key:<{width}}{_GAP}{value}" for key, value in lines)
+    return f"{_title(title, width + len(_GAP) + len('Value'))}\n{_without_controls(body)}"
+
+
+def _without_controls(text: str) -> str:
+    """Remove control characters, which could manipulate the terminal. `--field` and JSON keep them."""
+    return "".join(c if c.isprintable() or c in "\n\t" else "\N{REPLACEMENT CHARACTER}" for c in text)
+
+
+def _titled(title: str, line: str) -> str:
+    return f"{_title(title, len(line))}\n{line}"
+
+
+def _title(title: str, width: int) -> str:
+    """The title between equals signs, at least two on each side."""
+    side = "=" * max(2, (width - len(title) - 2) // 2)
+    return f"{side} {title} {side}"

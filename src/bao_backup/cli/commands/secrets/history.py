@@ -1,0 +1,147 @@
+"""`bao-backup secrets history`: shows when a secret, a folder or a policy appeared, changed and vanished."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from heapq import merge
+
+import click
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.cli.commands.secrets.formatting import value_text
+from bao_backup.cli.selection.backups import time_options
+from bao_backup.cli.selection.lookup import lookup_of
+from bao_backup.cli.selection.secrets import namespace_option
+from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.base import one_line, printable
+from bao_backup.core.secrets.changes import ChangeKind, SecretChange, UnopenedBackup
+from bao_backup.core.text import count_in_words, time_in_words
+from bao_backup.executor.secrets.history import find_history
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.secrets.history import History
+from bao_backup.flows.secrets.spill import Repeatable
+from bao_backup.terminal.long_output import print_json_list, print_long_table, write_lines
+from bao_backup.terminal.output import output_option, print_message
+from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in, stopped_by_signals
+
+EPILOG = """\b
+Examples:
+  bao-backup secrets history --config clusters.yaml secret/app/db \\
+    --unseal-keys -
+  bao-backup secrets history --target s3://backups sys/policies/acl/web \\
+    --unseal-keys keys.txt --unseal-keys old-keys.txt --since 30d
+"""
+COLUMNS = ("AFTER", "BY", "CHANGE", "PATH", "VERSION", "RESTORE FROM", "NOTE")
+_RESTORE = (
+    "RESTORE FROM is the newest backup that has the row's value, or the last value before it was lost. "
+    "Pass it as BACKUP to bao-backup secrets restore"
+)
+
+
+@click.command("history", epilog=EPILOG)
+@opening_options
+@time_options
+@output_option
+@click.argument("path")
+@namespace_option
+@click.option("--values", is_flag=True, help="Also print the secret values.")
+def history_command(
+    *, opening: Opening, selection: Selection, output: str, path: str, namespace: str, values: bool
+) -> None:
+    """Show when a secret, folder or policy was added, changed or removed, and which backup has it.
+
+    The command reads and verifies every backup of the cluster, and asks for the keys once. Each change is
+    dated by the two opened backups around it. Backups that cannot be opened are listed. Policies are under
+    sys/policies/acl/.
+    """
+    path = namespace + path.lstrip("/")
+    selected = select_backups(opening.backups)
+    with stopped_by_signals() as stop, reporter_for(quiet=opening.quiet) as reporter:
+
+        def warn(warning: str) -> None:
+            with reporter.aside():
+                print_message(f"warning: {one_line(warning)}")
+
+        context = RunContext(SystemClock(), stop, reporter, identities_in(opening.backups.identity_files))
+        history = find_history(
+            selected,
+            selection,
+            path,
+            opening.keys,
+            values=values,
+            context=context,
+            prompts=reporter,
+            warn=warn,
+            lookup=lookup_of(opening.backups, selected, context),
+        )
+    if output == "json":
+        before = {"path": path, "backups": history.backups, "notOpened": history.not_opened}
+        print_json_list(history.changes, name="changes", before={**before, "warnings": history.warnings})
+    else:
+        rows = Repeatable(lambda: _in_order(history))
+        print_long_table(
+            COLUMNS, rows, _row, right=("VERSION",), text="NOTE", optional=("VERSION", "NOTE", "AFTER")
+        )
+        write_lines(_value_lines(history.changes if values else ()))
+    _print_summary(history, explains=output != "json" and not opening.quiet)
+
+
+def _in_order(history: History) -> Iterable[SecretChange | UnopenedBackup]:
+    return merge(
+        history.not_opened,
+        history.changes,
+        key=lambda each: each.by if isinstance(each, SecretChange) else each.time,
+    )
+
+
+def _row(each: SecretChange | UnopenedBackup) -> tuple[str, ...]:
+    if isinstance(each, UnopenedBackup):
+        return (
+            "-",
+            time_in_words(each.time),
+            "not opened",
+            "-",
+            "-",
+            "-",
+            f"{short_name(each.key)}: {each.why}",
+        )
+    notes = [each.note]
+    if each.state not in {None, "there", "deleted", each.change}:
+        notes.append(str(each.state))
+    if each.not_opened:
+        where = "before it" if each.change is ChangeKind.FOUND else "in between"
+        notes.append(f"{count_in_words(each.not_opened, 'backup')} {where} not opened")
+    return (
+        time_in_words(each.after),
+        time_in_words(each.by),
+        each.change,
+        each.namespace + each.path,
+        str(each.version or "-"),
+        short_name(each.restore_from or "-"),
+        ", ".join(filter(None, notes)),
+    )
+
+
+def _value_lines(changes: Iterable[SecretChange]) -> Iterator[str]:
+    for each in changes:
+        if isinstance(each.fields, dict):
+            yield f"\n{one_line(each.namespace + each.path)}, {each.change} by {time_in_words(each.by)}"
+            for name, value in sorted(each.fields.items()):
+                yield "\n    ".join(map(printable, f"  {name}: {value_text(value)}".split("\n")))
+
+
+def _print_summary(history: History, *, explains: bool) -> None:
+    for warning in history.warnings:
+        print_message(f"warning: {one_line(warning)}")
+    if explains:
+        print_message(_RESTORE)
+    if history.not_opened:
+        count = f"{len(history.not_opened)} of {len(history.not_opened) + len(history.backups)} backups"
+        hints = dict.fromkeys(each.hint for each in history.not_opened if each.hint)
+        print_message(
+            "\n  ".join((f"warning: the history is incomplete: {count} could not be opened", *hints))
+        )

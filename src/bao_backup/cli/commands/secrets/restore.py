@@ -1,0 +1,150 @@
+"""`bao-backup secrets restore`: restores secrets, policies or roles of a backup into a running server."""
+
+from __future__ import annotations
+
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import click
+
+from bao_backup.cli.commands.secrets.restore_dialog import RestoreOptions, restore_items, restore_one
+from bao_backup.cli.selection.drill import binary_of, server_binary_option
+from bao_backup.cli.selection.secrets import namespace_option, warner
+from bao_backup.cli.selection.secrets_server import select_secret_server
+from bao_backup.cli.selection.server_options import ServerOptions, server_options
+from bao_backup.cli.selection.snapshot import Opening, opening_options
+from bao_backup.flows.secrets.single_restore import OneRestore
+from bao_backup.terminal.output import output_option
+
+EPILOG = """\b
+Examples:
+  bao-backup secrets restore ./vault.snap secret/app/db --unseal-keys -
+  bao-backup secrets restore ./vault.snap secret/app/ --recursive \\
+    --unseal-keys - --into secret/app-monday/ --dry-run
+  bao-backup secrets restore ./vault.snap transit/ --recursive --enable \\
+    --unseal-keys -
+  bao-backup secrets restore ./vault.snap / --recursive --enable \\
+    --unseal-keys - --dry-run
+  bao-backup secrets restore --config clusters.yaml latest \\
+    sys/policies/acl/app --unseal-keys keys.txt --token-file token.txt --yes
+With --config, the document names the server. The login is --token-file; or
+your shell's, if BAO_ADDR is that server; or else the document's.
+
+The token needs these permissions (list is needed only with --recursive):
+  KV version 2   ENGINE/data/PATH       create, read, update
+                 ENGINE/metadata/PATH   create, read, update, list
+                 ENGINE/config          read, optional: for max_versions
+  KV version 1   ENGINE/PATH            create, read, update, list
+  policies       sys/policies/acl/NAME  create, read, update
+                 sys/policies/acl       list
+  roles          auth/METHOD/role/NAME  create, read, update, list
+                 .../NAME/role-id       read, for AppRole
+                 auth/METHOD/certs/NAME read, update, list
+                 .../crls/NAME          read, update, list, if it had any
+                 .../cel/role/NAME      read, update, list, if it had any
+  transit        ENGINE/keys/NAME       read, list
+                 ENGINE/restore/NAME    update
+                 ENGINE/verify/NAME     update, optional: to compare keys
+                 ENGINE/config/keys, ENGINE/cache-config: read, update
+  SSH            ENGINE/config/*        read, update
+                 ENGINE/roles/NAME      read, update, list
+                 ENGINE/issuers/        list; issuer/*: read, on OpenBao
+                 ENGINE/issuers/import* update, on OpenBao
+  PKI            ENGINE/issuers, keys   list
+                 ENGINE/issuer/*, config/*, roles/*, cel/roles/*:
+                                        read, update, list
+                 ENGINE/key/*, cert/*, crl/rotate: read
+                 ENGINE/issuers/import/cert, keys/import, revoke: update
+  database       ENGINE/config/*, roles/*, static-roles/*:
+                                        create, read, update, list
+                 sys/policies/password/NAME: read, update, if they use one
+  --enable       sys/mounts, sys/auth   read, also for a namespace
+                 sys/mounts/ENGINE      update
+                 sys/auth/METHOD        update, sudo; .../tune: also read
+                 sys/namespaces/NAME    read, update
+                 MOUNT/config           create, read, update
+                 sys/quotas/rate-limit/NAME: read, update, if it had any
+  an auth method with a new accessor, if it had identities or login MFA:
+                 identity/entity-alias/id, group-alias/id: list
+                 identity/entity-alias, group-alias: update
+                 identity/mfa/login-enforcement/*: read, update, list
+                 identity/entity/id/*, group/id/*, sys/policies/acl/*:
+                                        read, optional: or as in the backup
+                 auth/METHOD/config, sys/auth: read
+  all            sys/capabilities-self  update, as in the default policy
+"""
+
+
+@click.command("restore", epilog=EPILOG)
+@opening_options
+@click.argument("what", metavar="FILE|BACKUP")
+@click.argument("path")
+@namespace_option
+@click.option("--version", type=click.IntRange(min=1), help="Restore this version of a KV v2 secret.")
+@click.option("--recursive", "-r", is_flag=True, help="Restore everything that is missing under PATH.")
+@click.option(
+    "--overwrite",
+    is_flag=True,
+    help="Also overwrite changed items and metadata, and a named item that cannot be compared.",
+)
+@click.option(
+    "--into",
+    metavar="PATH",
+    default="",
+    help="Restore to a different path. A leading / starts at the root namespace.",
+)
+@click.option("--enable", is_flag=True, help="Re-create a missing engine, auth method or namespace.")
+@click.option(
+    "--allow-lost-restrictions",
+    is_flag=True,
+    help="Write roles even if logins lose a restriction, such as MFA. The plan shows who could log in.",
+)
+@click.option("--dry-run", is_flag=True, help="Show what would be written, without writing.")
+@server_binary_option
+@server_options("--to")
+@click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
+@output_option
+def restore_command(  # noqa: PLR0913 - its options
+    *,
+    opening: Opening,
+    what: str,
+    path: str,
+    namespace: str,
+    version: int | None,
+    recursive: bool,
+    overwrite: bool,
+    into: str,
+    enable: bool,
+    allow_lost_restrictions: bool,
+    server_binary: Path | None,
+    server: ServerOptions,
+    **flags: Any,
+) -> None:
+    """Restore secrets, policies, roles, keys or engines from a backup into a running server.
+
+    The command first shows what it will write, by name and version. In a KV v2 engine it adds new versions
+    with their metadata, and names each old version that this would destroy. It skips items that someone
+    changes in the meantime. After an interruption, run the same command again to continue.
+
+    Roles of SSH engines, and of AppRole, Kubernetes, JWT and certificate auth, are read from a throwaway
+    server, as in `browse`. An AppRole keeps its role ID. Secret IDs and user passwords cannot be restored. A
+    key that exists on the server is never replaced.
+
+    If PATH is a namespace, everything in it and in its child namespaces is restored. The root namespace is /.
+    """
+    from bao_backup.executor.secrets.restore import ItemRequest, ItemRestore
+
+    access = select_secret_server(opening.backups, server, namespace)
+    request = ItemRequest(
+        path, recursive, overwrite, into, version or 0, namespace, enable, allow_lost_restrictions
+    )
+    with closing(ItemRestore(request, access)) as items, opening.open(what) as opened:
+        warn = warner(opened)
+        warn(f"the leader is {items.address}")
+        restore = items.plan(opened.source, opened.unsealed, binary_of(opened.named, server_binary), warn)
+        options = RestoreOptions(server=items.address.endpoint.address, **flags)
+        if isinstance(restore, OneRestore):
+            restore_one(opened, restore, options)
+        else:
+            restore_items(opened, restore, options)

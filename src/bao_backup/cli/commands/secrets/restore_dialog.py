@@ -1,0 +1,229 @@
+"""Shows the plan of a restore of many items, asks, and says what was written.
+
+Shows which secret or policy replaces which, asks, and says that it is restored.
+
+The command that overwrites one item of a plan, made from the `secrets restore` that runs.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+
+import click
+from msgspec.structs import astuple
+
+from bao_backup.cli.printed_commands import CommandLine, Part, format_command
+from bao_backup.cli.selection.snapshot import OpenSnapshot
+from bao_backup.core.catalog.names import short_name
+from bao_backup.core.errors.base import printable
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.secrets.kv import Secret
+from bao_backup.core.secrets.plan import Action
+from bao_backup.flows.secrets.bulk_restore import ManyRestore
+from bao_backup.flows.secrets.single_restore import OneRestore
+from bao_backup.terminal.confirm import ask, is_terminal
+from bao_backup.terminal.long_output import print_json_list, print_long_table
+from bao_backup.terminal.output import print_message, print_result, write_out
+
+_MAY_WAIT = "if the loss made a backup shrink, retention stays paused until you run bao-backup accept"
+
+
+@dataclass(frozen=True, kw_only=True)
+class RestoreOptions:
+    """What the command line says about a restore."""
+
+    #: The address of the leader.
+    server: str
+    dry_run: bool
+    yes: bool
+    output: str
+
+
+def restore_items(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+    """Show, confirm and write."""
+    with opened.reporter.aside():
+        _show_plan(opened, restore, options)
+    try:
+        _carry_out(opened, restore, options)
+    finally:
+        if options.output == "json":  # also after a failure: it says what was written
+            with opened.reporter.aside():
+                _print_document(restore, options)
+
+
+def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOptions) -> None:
+    """Raise ConfigurationError unless a person agrees, or --yes was given."""
+    doing = f"restore {what}"
+    if options.yes:
+        return
+    if not is_terminal():
+        raise ConfigurationError(doing, "there is no terminal to ask for confirmation", hint="use --yes")
+    with opened.reporter.aside():
+        if not ask(f"{question} (yes/no)", {"yes", "y"}, opened.source.context.cancellation):
+            raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was written")
+
+
+def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
+    """Name the backups that retention waits for: a restore ends no mark.
+
+    A file tells of no marks, so it gets a general reminder, and only after the loss of `many`.
+    """
+    text = _MAY_WAIT if many else ""
+    if (selected := opened.named.selected) is not None:
+        try:
+            marked = ", ".join(short_name(each.key) for each in selected.backups() if each.shrunk)
+            text = (
+                marked
+                and f"retention stays paused until you run bao-backup accept; marked as shrunk: {marked}"
+            )
+        except StorageError as error:  # the restore itself has succeeded
+            text = f"{_MAY_WAIT}; cannot list the backups: {error.why}"
+    if text:
+        with opened.reporter.aside():
+            print_message(text)
+
+
+def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+    try:
+        restore.check_rights()
+    except SecretNotWrittenError as error:
+        if not options.dry_run:
+            raise
+        with opened.reporter.aside():
+            print_message(f"warning: the restore would fail: {error.why}")
+    if options.dry_run:
+        outcome = "dry run: nothing was written"
+    else:
+        if restore.to_write:
+            confirm(opened, restore.path, f"Write {restore.to_write:,} to {options.server}?", options)
+        restore.write()
+        if restore.written:
+            remind_of_marks(opened, many=True)
+        outcome = _outcome(restore)
+    if options.output != "json":
+        with opened.reporter.aside():
+            write_out(outcome)
+
+
+def _outcome(restore: ManyRestore) -> str:
+    """The closing line. It names all that may still differ from the backup."""
+    counts = restore.counts
+    remains = {
+        "changed on the server and not overwritten": counts[Action.CHANGED] - restore.kept,
+        "different on the server and never replaced": restore.kept,
+        "not compared": counts[Action.NOT_COMPARED],
+    }
+    notes = [f"{count:,} {what}" for what, count in remains.items() if count]
+    if restore.written:
+        return "; ".join([f"{restore.written:,} restored", *notes])
+    return "; ".join(["nothing was written", *notes]) if notes else "nothing to restore"
+
+
+def _show_plan(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+    if options.output != "json":
+        print_long_table(("ACTION", "PATH", "NOTE"), restore.steps, astuple, text="NOTE")
+    elif not (options.yes or options.dry_run):  # standard output is kept for the document
+        for step in restore.steps:
+            if step.action.writes:
+                print_message(printable(f"{step.action} {step.path}" + (step.note and f": {step.note}")))
+    counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
+    print_message(f"plan: {counts}")
+    for warning in restore.warnings:
+        print_message(printable(f"warning: {warning}"))
+    if restore.destructive:
+        print_message(f"warning: writes that destroy data (see their notes): {restore.destructive:,}")
+    if restore.kept:
+        print_message(
+            f"warning: keys that differ and will not be replaced (see their notes): {restore.kept:,}"
+        )
+    if changed := restore.counts[Action.CHANGED] - restore.kept:
+        print_message(
+            f"items that changed on the server are skipped ({changed:,}); add --overwrite to restore them"
+        )
+    if restore.replaceable:
+        print_message(
+            "items that were not compared may differ. To overwrite them, which may undo a rotation, run:"
+        )
+        for path in restore.replaceable:
+            print_message(printable(f"  {overwrite_command(opened, path)}"))
+
+
+def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:
+    head = {"server": options.server, "dryRun": options.dry_run, "counts": restore.counts}
+    head |= {"written": restore.written, "refused": restore.refused, "heldBack": restore.held_back}
+    head |= {"warnings": [*restore.earlier_warnings, *restore.warnings]}
+    print_json_list(restore.steps, name="plan", before=head)
+
+
+def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptions) -> None:
+    """Show, confirm and write. Prints only names."""
+    with opened.reporter.aside():
+        now = opened.source.context.clock.now()
+        print_message(printable(f"from the backup: {_describe(restore.secret, now)}"))
+        print_message(printable(f"on the server: {_present(restore)}"))
+        for warning in restore.warnings:
+            print_message(f"warning: {warning}")
+    fields = {"path": restore.path, "server": options.server, "existed": restore.existed}
+    if restore.warnings:
+        fields["note"] = restore.steps[0].note
+    if options.dry_run:
+        text, fields = "dry run: nothing was written", fields | {"dryRun": True}
+    else:
+        confirm(opened, restore.path, "Write it?", options)
+        restore.write()
+        remind_of_marks(opened, many=False)
+        text = f"{restore.path} is restored"
+    with opened.reporter.aside():
+        print_result(options.output, text, fields)
+
+
+def _describe(secret: Secret, now: datetime) -> str:
+    state = secret.state
+    text = f"version {state.version}, created {state.created_time}" if state else "the value"
+    text += f", with the fields {', '.join(sorted(secret.data)) or 'none'}"
+    if secret.settings:
+        text += f", and the metadata {', '.join(secret.settings)}"
+    if state and state.is_deleted(now):
+        text += f"; this version was deleted at {state.deletion_time}"
+    return text
+
+
+def _present(restore: OneRestore) -> str:
+    if not restore.existed:
+        return f"{restore.path} does not exist"
+    if restore.deletion:
+        undo = "" if restore.deletion == "destroyed" else " (kv undelete reverses a deletion)"
+        return f"version {restore.version}, which is {restore.deletion}{undo}; a new version will be written"
+    if restore.version:
+        fate = "will be kept as an older version" if restore.stays else "will be overwritten"
+        return f"version {restore.version}, which {fate}"
+    return f"{restore.path} exists, and will be overwritten"
+
+
+def overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
+    """The same backup, keys and server, with only the item that has this path at the server."""
+    given = click.get_current_context().params
+    line = CommandLine.current().without("recursive", "enable", "overwrite", "dry_run")
+    path, into, options = server_path.removeprefix(given["namespace"]), given["into"], ["--overwrite"]
+    if into and not given["recursive"]:
+        path = given["path"]
+    elif into:
+        folder = into[1:] if into.startswith("/") else given["namespace"] + into
+        path = f"{given['path'].rstrip('/')}/{server_path.removeprefix(folder).lstrip('/')}"
+        line, options = line.without("into"), ["--into", f"/{server_path}", *options]
+    # `latest` may be another backup by the time this runs. A URL also selects the target, so it stays.
+    is_exact = opened.named.selected is None or "://" in given["what"]
+    backup = given["what"] if is_exact else short_name(opened.named.stored.key)
+    return format_command(_with_last_arguments(line, [backup, path]).with_options(*options))
+
+
+def _with_last_arguments(line: CommandLine, arguments: list[str]) -> CommandLine:
+    parts, left = [*line.parts], [*arguments]
+    for index, part in reversed(list(enumerate(parts))):
+        if not part.parameter:
+            words = [left.pop() if left and word != "--" else word for word in reversed(part.words)]
+            parts[index] = Part("", tuple(reversed(words)))
+    return CommandLine(tuple(parts))

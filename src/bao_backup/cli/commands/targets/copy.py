@@ -1,0 +1,174 @@
+"""`bao-backup copy`: copies backups into a second target."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+
+from bao_backup.cli.commands.verify.verify import print_verdicts
+from bao_backup.cli.notifications import announce, announce_targets, announced
+from bao_backup.cli.selection.backups import time_options
+from bao_backup.cli.selection.cluster import (
+    ClusterSelection,
+    load_document,
+    secrets_beside,
+    selection_options,
+)
+from bao_backup.cli.selection.destination import open_destination
+from bao_backup.cli.selection.encryption import encrypt_option, identity_option, refuse_recipients
+from bao_backup.cli.selection.lookup import advice_for
+from bao_backup.cli.selection.target import OpenTarget, SelectedBackups, select_backups
+from bao_backup.cli.selection.target_url import url_of_option
+from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.resolve.local import fallback_locations, settings_of_copy
+from bao_backup.core.resolve.overrides import copies_with
+from bao_backup.core.run.settings import RunSettings, SecondaryRules
+from bao_backup.executor.targets.copy_route import Role
+from bao_backup.executor.tasks.copy import CopyOrder, check_same_keys, open_second
+from bao_backup.executor.tasks.runner import run_task
+from bao_backup.executor.tasks.table import COPY
+from bao_backup.flows.verify.verify import VerifyVerdict
+from bao_backup.terminal.output import output_option, print_message, quiet_option, result_option
+from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in
+
+EPILOG = """\b
+Examples:
+  bao-backup copy --config clusters.yaml --into s3://backups-elsewhere
+  bao-backup copy --target s3://backups/team-a --into file:///mnt/tape \\
+    --since 7d
+
+If the primary target is lost, every command works with the secondary one:
+  bao-backup restore --target s3://backups-elsewhere --latest
+
+Backups come from the primary target, and from each fallback that took them;
+--into primary fetches the latter. A copy keeps its key, receipt and signature.
+Run it regularly, or list secondaryTargets in the document for a manager.
+To repair a plaintext target from encrypted copies, give --identity.
+Copies are deleted only by the `retention` of their own target.
+The document's copy.maxAge applies unless you give --into, --since or --until.
+"""
+
+
+@click.command("copy", epilog=EPILOG)
+@selection_options
+@identity_option
+@output_option
+@click.option(
+    "--into",
+    metavar="URL|NAME",
+    help="Destination: a URL, a folder, or the name of a target. Default: the secondary target.",
+)
+@click.option(
+    "--into-credentials",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Folder with the credentials of the secondary target. Default: the environment.",
+)
+@encrypt_option("the copies in the URL of --into")
+@time_options
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. The next run continues.")
+@result_option
+@quiet_option
+@announced("copy")
+def copy_command(
+    *,
+    source: ClusterSelection,
+    output: str,
+    into: str | None,
+    into_credentials: Path | None,
+    selection: Selection,
+    timeout: str | None,
+    result: Path | None,
+    quiet: bool,
+) -> int:
+    """Copy a cluster's good backups into a secondary target.
+
+    Only backups that are missing or damaged there are copied. Each is verified on the way.
+    """
+    destination: list[str] = []  # `load` finds its name, in another thread
+    announce_targets(destination)
+
+    def load() -> CopyOrder:
+        # A wrong BAO_BACKUP_IDENTITY must not stop the regular copies, which decrypt nothing.
+        identities = identities_in(source.identity_files) if into else ()
+        selected = replace(select_backups(source), identities=identities)
+        if into is not None and (":" in into or "/" in into or selected.spec is None):
+            url = url_of_option(into)
+            check_same_keys(selected, url)
+            second = open_destination(source, selected, url, into_credentials)
+            return _order(source, selected, second, selection, None)
+        refuse_recipients(source)
+        if into_credentials is not None:
+            hint = "give --into URL, or put the target's Secret into the folder of --secrets"
+            raise ConfigurationError("copy backups", "--into-credentials needs --into", hint=hint)
+        wanted = selection if into else copies_with(selected.spec, selection, datetime.now(UTC))
+        if wanted != selection and not quiet:
+            print_message("spec.backup.copy.maxAge excludes older backups; give --since to copy them, too")
+        settings = _settings_for(selected, into, source)
+        if settings is not None and settings.secondary is not None:
+            destination.append(settings.secondary.name)
+        second = open_second(settings)
+        for warning in second.target.warnings:
+            print_message(f"warning: {warning}")
+        return _order(source, selected, second, wanted, settings.secondary if settings else None)
+
+    with reporter_for(quiet=quiet) as reporter:
+        done, ended = run_task(
+            COPY,
+            load,
+            seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
+            result_file=result,
+            reporter=reporter,
+        )
+    announce(ended)
+    if not done.verdicts and done.error is None and not quiet:
+        print_message("nothing to copy")
+    possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
+    return print_verdicts(done.verdicts, done.error, possible, output=output, quiet=quiet)
+
+
+def _order(
+    source: ClusterSelection,
+    selected: SelectedBackups,
+    second: OpenTarget,
+    selection: Selection,
+    rules: SecondaryRules | None,
+) -> CopyOrder:
+    """The order with its sources: the target that was named, or else the primary and the fallback ones."""
+    if source.target_name not in {None, "", PRIMARY}:
+        hint = advice_for(source).with_identity()
+        return CopyOrder(selected, second, selection, rules, Role.SECONDARY, identity_hint=hint)
+    if selected.settings is not None and source.config is None:  # a manager's run
+        role = Role.FALLBACK if selected.settings.fallback else Role.PRIMARY
+        return CopyOrder(selected, second, selection, rules, role, routine=True)
+    if selected.spec is None or source.config is None:
+        return CopyOrder(selected, second, selection, rules)
+    fallbacks = fallback_locations(
+        selected.spec, selected.prefix, secrets_beside(source.config, source.secrets)
+    )
+    fallbacks.pop(rules.name if rules else "", None)
+    return CopyOrder(selected, second, selection, rules, Role.PRIMARY, fallbacks)
+
+
+def _settings_for(
+    selected: SelectedBackups, name: str | None, source: ClusterSelection
+) -> RunSettings | None:
+    """The settings with the document's target of this name, or else with its one secondary target."""
+    settings, spec = selected.settings, selected.spec
+    if settings is None or spec is None or source.config is None:
+        return settings
+    if name is not None:
+        # --target-name has left only its own target in the selection.
+        spec = load_document(source.config, source.cluster, source.secrets)[1] or spec
+        return settings_of_copy(settings, spec, name, secrets_beside(source.config, source.secrets))
+    if spec.copy is None and len(spec.secondaries) > 1:
+        hint = f"give --into with one of {', '.join(spec.target_names[1:])}"
+        raise ConfigurationError("copy backups", "the document has several secondary targets", hint=hint)
+    return settings

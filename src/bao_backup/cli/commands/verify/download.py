@@ -1,0 +1,81 @@
+"""`bao-backup download`: downloads a backup into a file."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import click
+
+from bao_backup.adapters.new_file import check_new_file, new_file
+from bao_backup.adapters.system import SystemClock
+from bao_backup.cli.commands.catalog.list import key_argument
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
+from bao_backup.cli.selection.target import find_copies, select_backups
+from bao_backup.core.text import size_in_words
+from bao_backup.executor.download import download_to
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.verify.reader import download_unverified
+from bao_backup.terminal.output import output_option, print_result, quiet_option
+from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in, stopped_by_signals
+
+EPILOG = """\b
+Examples:
+  bao-backup download --config clusters.yaml latest vault.snap
+  bao-backup download --config clusters.yaml 5c7ad90e vault.snap
+  bao-backup download --target s3://backups --credentials ./keys \\
+    --cluster default/vault latest vault.snap
+`operator raft snapshot restore FILE` of OpenBao and Vault accepts the file.
+"""
+
+
+@click.command("download", epilog=EPILOG)
+@selection_options
+@identity_option
+@key_argument
+@click.argument("file", type=click.Path(path_type=Path))
+@click.option("--overwrite", is_flag=True, help="Replace FILE if it exists.")
+@click.option(
+    "--unverified",
+    is_flag=True,
+    help="Skip all checks, to get an encoded or damaged snapshot as it is stored.",
+)
+@output_option
+@quiet_option
+def download_command(
+    *,
+    source: ClusterSelection,
+    key: str,
+    file: Path,
+    overwrite: bool,
+    unverified: bool,
+    output: str,
+    quiet: bool,
+) -> None:
+    """Download a backup into FILE, which only its owner can read.
+
+    BACKUP is an ID from `list`, a key, or "latest". FILE appears only after the whole backup is verified.
+    """
+    check_new_file(file, overwrite=overwrite, option="--overwrite")
+    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
+        context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
+        if unverified:  # nothing would show that a copy has the same bytes
+            selected = select_backups(source, key=key, stand_in=False)
+            key = selected.find_readable(key).key
+            with new_file(file, overwrite=overwrite) as (out, _):
+                size = download_unverified(selected.store, key, out.write, context)
+            sha256, summary = None, "not checked"
+        else:
+            copies = find_copies(source, key, context)[1]
+            contents = download_to(file, copies, context, overwrite=overwrite)
+            key = copies.current.backup.key
+            size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, verified"
+    fields = {
+        "key": key,
+        "file": click.format_filename(file),
+        "size": size,
+        "sha256": sha256,
+        "verified": not unverified,
+    }
+    print_result(output, f"{file}\n{size_in_words(size)}, {summary}", fields)

@@ -1,0 +1,145 @@
+"""`bao-backup scrub`: reads stored backups again in turn, within a budget."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from bao_backup.cli.commands.verify.verify import print_verdict_table
+from bao_backup.cli.notifications import announce, announced
+from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
+from bao_backup.core.catalog.names import short_name
+from bao_backup.core.resolve.overrides import scrub_with
+from bao_backup.core.text import age_in_words, count_in_words, size_in_words
+from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS, ScrubPlan, last_read
+from bao_backup.executor.tasks.runner import plan_task, run_task
+from bao_backup.executor.tasks.scrub import ScrubOrder, summary_of
+from bao_backup.executor.tasks.table import SCRUB
+from bao_backup.flows.verify.scrub import ScrubOutcome
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_table,
+    quiet_option,
+    result_option,
+    with_complete_commands,
+)
+from bao_backup.terminal.progress import LogReporter, reporter_for
+
+EPILOG = """\b
+Examples:
+  bao-backup scrub --config clusters.yaml
+  bao-backup scrub --config clusters.yaml --max-bytes 50000000000
+  bao-backup scrub --target s3://backups --cluster default/vault --dry-run
+Run it once a day. The time of each check is recorded beside the backup.
+A damaged backup no longer counts, neither as "latest" nor for retention.
+The document's `scrub` sets the defaults of --every-days and --max-bytes.
+The exit code is that of the first backup that failed: 6 if it is damaged.
+"""
+_NOTHING_DUE = "no backup is due for verification; bao-backup verify --all reads all of them now"
+
+
+@click.command("scrub", epilog=EPILOG)
+@selection_options
+@output_option
+@click.option(
+    "--every-days",
+    type=click.IntRange(1, 3650),
+    default=DEFAULT_EVERY_DAYS,
+    show_default=True,
+    metavar="DAYS",
+    help="Verify each backup at least this often.",
+)
+@click.option(
+    "--max-bytes",
+    type=click.IntRange(min=0),
+    default=0,
+    metavar="BYTES",
+    help="Limit on the bytes read in this run; at least one backup is read. 0: no limit.",
+)
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. The next scrub continues.")
+@click.option("--dry-run", is_flag=True, help="Show which backups are due, without reading them.")
+@result_option
+@quiet_option
+@announced("scrub")
+@each_target()
+def scrub_command(
+    *,
+    source: ClusterSelection,
+    output: str,
+    every_days: int,
+    max_bytes: int,
+    timeout: str | None,
+    dry_run: bool,
+    result: Path | None,
+    quiet: bool,
+) -> int:
+    """Verify the backups that are due, the least recently verified first."""
+    given_as = click.get_current_context().get_parameter_source
+    options = {"every_days": every_days, "max_bytes": max_bytes}
+    given = {name: value for name, value in options.items() if given_as(name) is not ParameterSource.DEFAULT}
+
+    def load() -> ScrubOrder:
+        selected = select_backups(source, tiers=True)
+        return ScrubOrder(selected, scrub_with(selected.spec, given))
+
+    if dry_run:
+        _show_plan(plan_task(SCRUB, load, result, LogReporter(quiet=quiet)), output, datetime.now(UTC))
+        return 0
+    with reporter_for(quiet=quiet) as reporter:
+        outcome, done = run_task(
+            SCRUB,
+            load,
+            seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
+            result_file=result,
+            reporter=reporter,
+        )
+    announce(done)
+    _show(outcome, output, quiet=quiet)
+    return done.exit_code
+
+
+def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
+    if output == "json":
+        print_json(outcome)
+    else:
+        rows = [
+            (each.verdict.label, each.size, each.key, with_complete_commands(each.message))
+            for each in (*outcome.backups, *outcome.damaged)
+        ] + [("Archived", 0, key, "not checked: thaw it first") for key in outcome.archived]
+        print_verdict_table(rows)
+    if not quiet:
+        idle = not (outcome.backups or outcome.postponed or outcome.archived or outcome.damaged)
+        print_message(_NOTHING_DUE if idle else summary_of(outcome))
+
+
+def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
+    if output == "json":
+        archived = {"archived": plan.archived} if plan.archived else {}
+        print_json({"due": plan.chosen, "postponed": plan.postponed, "overdue": plan.overdue, **archived})
+        return
+    if not (plan.chosen or plan.postponed or plan.archived):
+        print_message(_NOTHING_DUE)
+        return
+    rows = [
+        (
+            size_in_words(backup.size),
+            age_in_words(last_read(backup, now), now),
+            short_name(backup.key),
+            backup.key,
+        )
+        for backup in plan.chosen
+    ]
+    print_table(("SIZE", "LAST READ", "ID", "KEY"), rows, right=("SIZE",), optional=("KEY",))
+    size = size_in_words(sum(backup.size for backup in plan.chosen))
+    chosen = count_in_words(len(plan.chosen), "backup")
+    left = f"{len(plan.postponed)} deferred" + (f", {len(plan.archived)} archived" if plan.archived else "")
+    print_message(f"{chosen} to read ({size}), {left}; this was a dry run")

@@ -1,0 +1,219 @@
+"""`bao-backup verify`: reads stored backups again and verifies them."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+
+import click
+
+from bao_backup.cli.notifications import announce, announced
+from bao_backup.cli.selection.all_targets import each_target
+from bao_backup.cli.selection.backups import time_options
+from bao_backup.cli.selection.cluster import ClusterSelection, selection_options
+from bao_backup.cli.selection.encryption import identity_option
+from bao_backup.cli.selection.explicit_options import on_command_line
+from bao_backup.cli.selection.snapshot import has_store, require_store
+from bao_backup.cli.selection.target import select_backups
+from bao_backup.cli.selection.timeouts import longest_pause, seconds_of
+from bao_backup.core.catalog.name_matching import backup_path, is_id
+from bao_backup.core.catalog.names import short_name
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.base import BaoBackupError, one_line
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.text import size_in_words
+from bao_backup.executor.tasks.runner import run_task
+from bao_backup.executor.tasks.table import VERIFY
+from bao_backup.executor.tasks.verify import VERIFY_FILE, FileRequest, VerifyRequest
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, describe_nearby
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+from bao_backup.terminal.output import (
+    output_option,
+    print_json,
+    print_message,
+    print_table,
+    quiet_option,
+    with_complete_commands,
+)
+from bao_backup.terminal.progress import reporter_for
+from bao_backup.wiring import identities_in
+
+EPILOG = """\b
+Examples:
+  bao-backup verify --config clusters.yaml latest
+  bao-backup verify --config clusters.yaml --all --output json
+  bao-backup verify --target s3://backups --all --since 7d
+  bao-backup verify ./vault.snap
+An intact backup without a receipt is adopted: verify writes its receipt.
+A damaged backup no longer counts, neither as "latest" nor for retention.
+The exit code is that of the first backup that failed: 6 if it is damaged.
+With --all, it is 5 if the cluster has no backups.
+"""
+_NOT_CHECKED = "Not checked"
+_RECEIVER_OPTIONS = {"notify", "notify_file", "ping"}
+
+
+@click.command("verify", epilog=EPILOG)
+@selection_options
+@identity_option
+@output_option
+@click.argument("key", metavar="[FILE|BACKUP]", required=False)
+@click.option(
+    "--all",
+    "everything",
+    is_flag=True,
+    help="Verify all backups of the cluster, newest first.",
+)
+@click.option("--unproven", is_flag=True, help="Verify all backups that have no receipt or are damaged.")
+@time_options
+@click.option("--timeout", metavar="DURATION", help="Stop after this time. Default: no limit.")
+@quiet_option
+@announced("verify")
+@each_target(lambda options, _: options["key"] is None and options["everything"] != options["unproven"])
+def verify_command(
+    *,
+    source: ClusterSelection,
+    output: str,
+    key: str | None,
+    everything: bool,
+    unproven: bool,
+    selection: Selection,
+    timeout: str | None,
+    quiet: bool,
+) -> int:
+    """Read a backup again, and verify its checksums and its receipt.
+
+    BACKUP is an ID from `list`, a key, or "latest". FILE is a local snapshot. No unseal keys are needed.
+    """
+    _check_options(key, everything + unproven, selection)
+
+    def load() -> VerifyRequest:
+        if key not in {None, LATEST, OLDEST, RANDOM}:
+            require_store(key or "", source)
+        selected = select_backups(source, key=key or "", stand_in=False)
+        stored = selected.backups(reporter)
+        if key is not None:
+            backups = [replace(selected, listed=stored).find_readable(key)]
+        else:
+            backups = [b for b in selection.of(stored) if everything or not b.proven]
+            if everything and not stored:
+                doing = f"verify {selected.store.location}/{selected.prefix}"
+                hint = describe_nearby(selected.store, selected.prefix)
+                hint = hint or "check the target and the cluster, or run bao-backup backup first"
+                if holder := selected.describe_holder(LATEST):
+                    raise ObjectNotFoundError(doing, "there is no backup in this target", hint=holder)
+                raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
+            if everything and not backups and not quiet:
+                print_message(f"no backup matches the selection; the cluster has {len(stored)}")
+        moves_on = key in {None, LATEST, OLDEST, RANDOM}  # to other backups, from night to night
+        damaged = selected.damaged or [b.key for b in stored if b.damaged and b not in backups]
+        passed_over = damaged if moves_on else ()
+        return VerifyRequest(
+            selected, backups, identities_in(source.identity_files), passed_over, len(stored)
+        )
+
+    is_file = key is not None and _is_file(key, source)
+    with reporter_for(quiet=quiet) as reporter:
+        run = partial(
+            run_task,
+            seconds=lambda: seconds_of(timeout),
+            pause=lambda: longest_pause(source),
+            result_file=None,
+            reporter=reporter,
+        )
+        if is_file:
+            collected, ended = run(
+                VERIFY_FILE, lambda: FileRequest(Path(key or ""), identities_in(source.identity_files))
+            )
+        else:
+            collected, ended = run(VERIFY, load)
+    # A file says nothing about the cluster's backups, so the usual receivers are not told.
+    if not is_file or _RECEIVER_OPTIONS & on_command_line().keys():
+        announce(ended)
+    if not collected.verdicts and collected.error is None and output != "json":
+        if unproven and not quiet:
+            print_message("nothing to verify: no selected backup is damaged or lacks a receipt")
+        return 0
+    adopted = () if is_file else (VerifyVerdict.ADOPTED,)
+    possible = (VerifyVerdict.PROVEN, *adopted, VerifyVerdict.FAILED)
+    return print_verdicts(collected.verdicts, collected.error, possible, output=output, quiet=quiet)
+
+
+def _check_options(key: str | None, flags: int, selection: Selection) -> None:
+    doing = "choose what to verify"
+    if (key is not None) + flags != 1:
+        why = "exactly one of a backup, --all and --unproven is required"
+        raise ConfigurationError(doing, why, hint="give latest, an ID, a file, --all or --unproven")
+    if key is not None and not selection.is_all:
+        why = "--since, --until and --class need --all or --unproven"
+        raise ConfigurationError(doing, why, hint="omit them, or omit the backup")
+
+
+def _is_file(what: str, source: ClusterSelection) -> bool:
+    """Whether a file is meant. The name of a stored backup stays that, since only its check is recorded."""
+    if not os.path.isfile(what):
+        return False
+    is_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or is_id(what)
+    if is_name and has_store(source) and not what.startswith(("/", ".")):
+        print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{what}"))
+        return False
+    return True
+
+
+def _remarks(verified: VerifiedBackup) -> str:
+    """The message, and for an encrypted backup how far it was checked."""
+    message = with_complete_commands(verified.message)
+    if verified.decrypted is None:
+        return message
+    compared = "not decrypted, only compared with its receipt; give --identity to verify the snapshot inside"
+    return "; ".join(filter(None, ("decrypted" if verified.decrypted else compared, message)))
+
+
+def print_verdict_table(verdicts: Iterable[tuple[str, int, str, str]]) -> None:
+    """Print a row for each verdict, size, key and explanation. A narrow terminal keeps the ID."""
+    rows = [
+        (verdict, size_in_words(size) if size else "-", short_name(key), key, why)
+        for verdict, size, key, why in verdicts
+    ]
+    columns = ("VERDICT", "SIZE", "ID", "KEY", "WHY")
+    if all(name == key for _, _, name, key, _ in rows):  # files and other tools' snapshots have no ID
+        plain = [(*row[:2], *row[3:]) for row in rows]
+        print_table((*columns[:2], *columns[3:]), plain, right=("SIZE",), text="WHY", optional=("SIZE",))
+    else:
+        print_table(columns, rows, right=("SIZE",), text="WHY", optional=("KEY", "SIZE"))
+
+
+def print_verdicts(
+    verified: list[VerifiedBackup],
+    interrupted: BaoBackupError | None,
+    possible: Sequence[VerifyVerdict],
+    *,
+    output: str,
+    quiet: bool,
+) -> int:
+    """Print a table or JSON, and count the `possible` verdicts.
+
+    Returns the exit code of the first failure, or raises `interrupted`.
+    """
+
+    def word(each: VerifiedBackup) -> str:
+        # A copy that was not made has failed, whatever the reason.
+        unchecked = each.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in possible
+        return _NOT_CHECKED if unchecked else each.verdict.label
+
+    if output == "json":
+        print_json(verified)
+    else:
+        print_verdict_table((word(v), v.size, v.key, _remarks(v)) for v in verified)
+    if not quiet:
+        counts = Counter(map(word, verified))
+        words = [verdict.label for verdict in possible] + [_NOT_CHECKED] * (_NOT_CHECKED in counts)
+        print_message(", ".join(f"{counts[each]} {each.lower()}" for each in words))
+    if interrupted is not None:
+        raise interrupted
+    return next((v.exit_code for v in verified if v.verdict is VerifyVerdict.FAILED), 0)

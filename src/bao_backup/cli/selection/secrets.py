@@ -1,0 +1,70 @@
+"""Selects the engine and the name of a secret."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+
+import click
+from click.core import ParameterSource
+
+from bao_backup.cli.selection.snapshot import OpenSnapshot
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.flows.barrier.entries import raise_if_damaged
+from bao_backup.flows.secrets.get import check_named, locate
+from bao_backup.terminal.output import print_message
+
+
+def _namespace_path(context: click.Context, _parameter: click.Parameter, given: str) -> str:
+    """The namespace's path in the form of a snapshot: with a slash at its end; empty for the root."""
+    path = given.strip("/")
+    if path in ("", "root", "-"):
+        return ""
+    if (
+        context.get_parameter_source("namespace") is ParameterSource.ENVIRONMENT
+        and not context.resilient_parsing
+    ):
+        print_message(f"your shell selects the namespace {path}/; --namespace / selects the root")
+    return f"{path}/"
+
+
+namespace_option = click.option(
+    "--namespace",
+    metavar="PATH",
+    default="",
+    callback=_namespace_path,
+    envvar=["BAO_NAMESPACE", "VAULT_NAMESPACE"],
+    help="Namespace of the path; / is the root namespace. Default: BAO_NAMESPACE, or else the root.",
+)
+
+
+def find_engine(
+    opened: OpenSnapshot, namespace: str, path: str, *, raw: bool = False, values: bool = True
+) -> tuple[Mount, str]:
+    """Find the engine of a path, and the secret's name in it.
+
+    Raises SecretNotInBackupError, and unless `raw` as `check_named`.
+    """
+    mount, name = locate(opened.source, opened.unsealed.keyrings, namespace, path, warner(opened))
+    if not raw:
+        check_named(mount, values=values)
+    return mount, name
+
+
+def warner(opened: OpenSnapshot) -> Callable[[str], None]:
+    """Prints a message beside the progress line, even with --quiet."""
+
+    def warn(message: str) -> None:
+        with opened.reporter.aside():
+            print_message(message)
+
+    return warn
+
+
+def report_gaps(found: Sequence[tuple[OpenSnapshot, Gaps]]) -> None:
+    """Warn of what was left out of each backup. Raises the errors of `confirm_damage` for damaged records."""
+    for opened, gaps in found:
+        for warning in gaps.warnings:
+            warner(opened)(f"warning: {opened.source.name}: {warning}")
+    for opened, gaps in found:
+        raise_if_damaged(opened.source, gaps)

@@ -1,0 +1,109 @@
+"""Selects the server that `secrets restore` writes to, and the login.
+
+A document names the server, as for `restore`. Its login is usually the backup's, which cannot write, so the
+shell's token is preferred, but only if the shell is set up for that cluster: it must reach no other server.
+Nor does the document's login reach a server that the document does not name.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from contextlib import suppress
+from pathlib import Path
+
+import click
+from click.core import ParameterSource
+
+from bao_backup.cli.selection.cluster import ClusterSelection
+from bao_backup.cli.selection.restore import RestoreChoice, is_without_document, server_of_document
+from bao_backup.cli.selection.server_options import (
+    ServerOptions,
+    require_connection,
+    select_connection,
+    select_login,
+)
+from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.server.connection import parse_address
+from bao_backup.terminal.output import print_message
+
+_DOCUMENT_LOGIN = (
+    "using the document's login; if that may only take backups, give --token-file FILE, "
+    "or set BAO_ADDR to this server and run bao login"
+)
+_SHELL_IGNORED = "warning: using the document's server, not BAO_ADDR; for another server, give --to URL"
+
+
+def select_secret_server(source: ClusterSelection, options: ServerOptions, namespace: str) -> ServerAccess:
+    """The document's server, or without a document that of the options or the shell.
+
+    Raises ConfigurationError without a server or a login, and for the namespace of another cluster's shell.
+    """
+    if source.config is None or is_without_document(source):
+        return _of_shell(options)
+    shell = _addresses_of_shell()
+    # A shell without an address is set up for whichever server --to names.
+    is_shell_for_option = bool(options.addresses) and (not shell or _overlap(shell, options.addresses))
+    if options.addresses and not _is_in_document(source, source.config, options):
+        if not is_shell_for_option:
+            _require_token_file(options)
+            _refuse_namespace_of_shell(namespace)
+        return _of_shell(options)  # the document says nothing about this server
+    choice = RestoreChoice(
+        to=options.addresses,
+        ca_file=options.ca_file,
+        server_name=options.server_name,
+        allow_insecure=options.allow_insecure,
+        token_file=options.token_file,
+    )
+    access = server_of_document(source, source.config, choice)
+    if not (is_shell_for_option or _overlap(shell, access.connection.addresses)):
+        _refuse_namespace_of_shell(namespace)
+        if shell and not options.addresses:
+            print_message(_SHELL_IGNORED)
+    elif options.token_file is None:
+        with suppress(ConfigurationError):  # the shell has no token
+            return select_login(access.connection, options, os.environ, Path.home())
+    if options.token_file is None:
+        print_message(_DOCUMENT_LOGIN)
+    return access
+
+
+def _of_shell(options: ServerOptions) -> ServerAccess:
+    return select_login(require_connection(options, os.environ), options, os.environ, Path.home())
+
+
+def _is_in_document(source: ClusterSelection, config: Path, options: ServerOptions) -> bool:
+    """Whether --to names a server of the document. A document for Kubernetes may name none."""
+    with suppress(BaoBackupError):
+        written = server_of_document(source, config, RestoreChoice(token_file=options.token_file))
+        return _overlap(options.addresses, written.connection.addresses)
+    return False
+
+
+def _addresses_of_shell() -> tuple[str, ...]:
+    """The address in BAO_ADDR or VAULT_ADDR, if one is set."""
+    if not any(os.environ.get(name) for name in ("BAO_ADDR", "VAULT_ADDR")):
+        return ()
+    return tuple(select_connection(ServerOptions(), os.environ).addresses)
+
+
+def _require_token_file(options: ServerOptions) -> None:
+    if options.token_file is None:
+        why = "--to names neither a server of the document nor BAO_ADDR, so neither login is meant for it"
+        hint = "give --token-file FILE, or set BAO_ADDR to this server and run bao login"
+        raise ConfigurationError("choose a login", why, hint=hint)
+
+
+def _overlap(some: Iterable[str], others: Iterable[str]) -> bool:
+    places = {parse_address(address).place for address in others}
+    return any(parse_address(address).place in places for address in some)
+
+
+def _refuse_namespace_of_shell(namespace: str) -> None:
+    given_as = click.get_current_context().get_parameter_source("namespace")
+    if namespace and given_as is ParameterSource.ENVIRONMENT:
+        why = f"your shell selects the namespace {namespace}, but BAO_ADDR is not a server of the document"
+        raise ConfigurationError("choose the namespace", why, hint="give --namespace PATH, or / for the root")

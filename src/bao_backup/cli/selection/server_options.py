@@ -1,0 +1,293 @@
+"""Selects a server without a document: from options, or else from the variables of OpenBao and Vault.
+
+Only manual commands use this. Jobs and managers never read these variables.
+
+Finds the token helper: the program that keeps the token of `bao login`, in place of a file.
+
+OpenBao's and Vault's own commands read its path from a file in HCL or JSON that holds nothing else.
+"""
+
+from __future__ import annotations
+
+import functools
+import json
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, fields
+from pathlib import Path
+from typing import Any
+
+import click
+from msgspec.structs import replace
+
+from bao_backup.core.documents.auth import Auth, ServerAccess
+from bao_backup.core.documents.connection import ConnectionSpec
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.connection import BROWSING, parse_address
+from bao_backup.file_names import absolute_name, may_be_secret, shown_name
+from bao_backup.user_input import read_text
+
+#: The file in which `bao login` and `vault login` store their token.
+TOKEN_FILE = ".vault-token"  # noqa: S105 - the name of a file
+#: OpenBao's variables take precedence over Vault's.
+_PREFIXES = ("BAO_", "VAULT_")
+_SKIP_VERIFY = "SKIP_VERIFY"
+_TRUE = {"1", "t", "true"}
+
+allow_insecure_option = click.option(
+    "--allow-insecure", is_flag=True, help="Allow plain HTTP to a server on another machine."
+)
+
+#: Where the file is by default, below the home directory: OpenBao's, then Vault's.
+FILES = (".bao", ".vault")
+_VARIABLES = ("BAO_CONFIG_PATH", "VAULT_CONFIG_PATH")
+_COMMENT = re.compile(r"^[ \t]*/\*.*?\*/", re.MULTILINE | re.DOTALL)
+_SETTING = re.compile(r'^[ \t{]*"?token_helper"?\s*[=:]?\s*(.*)', re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class ServerOptions:
+    """Servers and login from the options."""
+
+    addresses: tuple[str, ...] = ()
+    ca_file: Path | None = None
+    server_name: str = ""
+    token_file: Path | None = None
+    allow_insecure: bool = False
+
+
+@dataclass(frozen=True)
+class SelectedServer:
+    """Servers and login, with the source of each setting."""
+
+    settings: ServerAccess
+    #: (setting, value, source), such as ("address", "https://vault-0:8200", "BAO_ADDR").
+    sources: tuple[tuple[str, str, str], ...]
+
+
+_Command = Callable[..., Any]
+_FILE = click.Path(path_type=Path, dir_okay=False)
+
+
+def server_options(address: str = "--address", *, login: bool = True) -> Callable[[_Command], _Command]:
+    """A decorator that adds the option `address` and those that belong to it, as the one argument `server`.
+
+    Without `login` there is no --token-file.
+    """
+    token_help = "File with the token. Default: BAO_TOKEN, or the token of `bao login`."  # noqa: S105 - no secret
+    options = (
+        click.option(
+            address,
+            "addresses",
+            metavar="URL",
+            multiple=True,
+            help="Address of a server. Repeatable. Default: BAO_ADDR.",
+        ),
+        click.option(
+            "--ca-file",
+            type=_FILE,
+            help="CA of the servers, in PEM. Default: BAO_CACERT, or the folder BAO_CAPATH.",
+        ),
+        click.option(
+            "--server-name",
+            default="",
+            metavar="NAME",
+            help="Server name in the certificates. Default: BAO_TLS_SERVER_NAME.",
+        ),
+        *([click.option("--token-file", type=_FILE, help=token_help)] if login else []),
+        allow_insecure_option,
+    )
+
+    def add(command: _Command) -> _Command:
+        @functools.wraps(command)
+        def with_server(**given: Any) -> Any:
+            own = {field.name: given.pop(field.name, field.default) for field in fields(ServerOptions)}
+            return command(server=ServerOptions(**own), **given)
+
+        for option in reversed(options):
+            option(with_server)
+        return with_server
+
+    return add
+
+
+def select_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
+    """The servers and their certificates, with absolute paths. It has no addresses if none is named.
+
+    Raises ConfigurationError for a client certificate without its key, and for the server of `browse`.
+    """
+    variables = _Variables(environment)
+    if not options.addresses and variables.get("ADDR") == environment.get(BROWSING):
+        why = "in this shell, BAO_ADDR is the throwaway server of the browse command"
+        raise ConfigurationError("find the server", why, hint="exit this shell, and run the command again")
+    certificate, key = client_certificate(environment)
+    return ConnectionSpec(
+        addresses=options.addresses or tuple(filter(None, [variables.get("ADDR")])),
+        ca_file=_absolute(options.ca_file or variables.get("CACERT") or variables.get("CAPATH")),
+        client_cert_file=_absolute(certificate),
+        client_key_file=_absolute(key),
+        server_name=options.server_name or variables.get("TLS_SERVER_NAME"),
+        allow_insecure=options.allow_insecure,
+    )
+
+
+def _absolute(path: Path | str) -> str:
+    return absolute_name(path) if path else ""
+
+
+def require_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
+    """As `select_connection`, for a command with --to. Raises ConfigurationError if no server is named."""
+    connection = select_connection(options, environment)
+    if not connection.addresses:
+        raise ConfigurationError(
+            "find the server", "no address is given", hint="set BAO_ADDR, or give --to URL"
+        )
+    return connection
+
+
+def select_login(
+    connection: ConnectionSpec,
+    options: ServerOptions,
+    environment: Mapping[str, str],
+    home: Path,
+    *,
+    without_login: str = "",
+) -> ServerAccess:
+    """These servers, with the place of the token in the order of OpenBao's own commands. It is not read yet.
+
+    Certificates are verified, whatever BAO_SKIP_VERIFY says. Raises ConfigurationError if there is no token.
+    Its hint ends with `without_login`, the command's way to do without one.
+    """
+
+    def access(source: str, file: Path | str = "") -> ServerAccess:
+        auth = Auth(method=AuthMethod.TOKEN, file=_absolute(file))
+        return ServerAccess(connection=connection, auth=auth, login_source=source, from_shell=True)
+
+    if options.token_file is not None:
+        return access("--token-file", options.token_file)
+    variable = _Variables(environment).named("TOKEN")
+    if environment.get(variable):
+        return replace(access(variable), token_variable=variable)
+    helper, named_by = find_token_helper(environment, home)
+    if helper:
+        return replace(access(f"the token helper {helper} in {named_by}"), token_helper=helper)
+    if not (home / TOKEN_FILE).is_file():
+        why = "no token found in --token-file, BAO_TOKEN, a token helper or ~/.vault-token"
+        hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", without_login)))
+        raise ConfigurationError("log in to the server", why, hint=hint)
+    return access("~/.vault-token", home / TOKEN_FILE)
+
+
+def select_server(
+    options: ServerOptions, environment: Mapping[str, str], home: Path, *, without_login: str = ""
+) -> SelectedServer | None:
+    """The servers and the login. None if no server is named.
+
+    Raises ConfigurationError for an invalid address, and for a missing token.
+    """
+    variables, connection = _Variables(environment), select_connection(options, environment)
+    if not connection.addresses:
+        return None
+    for address in connection.addresses:
+        parse_address(address)
+    skip_verify = variables.get(_SKIP_VERIFY).lower() in _TRUE
+    login = select_login(connection, options, environment, home, without_login=without_login)
+    settings = replace(login, skip_verify=skip_verify)
+    named, ca_variable = variables.named, "CACERT" if variables.get("CACERT") else "CAPATH"
+    sources = (
+        ("address", " ".join(connection.addresses), "--address" if options.addresses else named("ADDR")),
+        (
+            "ca",
+            shown_name(connection.ca_file),
+            "--ca-file" if options.ca_file is not None else named(ca_variable),
+        ),
+        (
+            "server name",
+            connection.server_name,
+            "--server-name" if options.server_name else named("TLS_SERVER_NAME"),
+        ),
+        ("client certificate", shown_name(connection.client_cert_file), named("CLIENT_CERT")),
+        ("accepted certificates", "any" if skip_verify else "", named(_SKIP_VERIFY)),
+        ("token", "(not shown)", settings.login_source),
+    )
+    return SelectedServer(settings, tuple(source for source in sources if source[1]))
+
+
+def client_certificate(environment: Mapping[str, str]) -> tuple[str, str]:
+    """The files with the client certificate and its key; both empty if none is set.
+
+    Raises ConfigurationError if only one of them is set.
+    """
+    variables = _Variables(environment)
+    certificate, key = variables.get("CLIENT_CERT"), variables.get("CLIENT_KEY")
+    if bool(certificate) != bool(key):
+        missing = variables.named("CLIENT_KEY" if certificate else "CLIENT_CERT")
+        why = f"{missing} is not set"
+        raise ConfigurationError("find the client certificate and its key", why, hint="set both, or neither")
+    return certificate, key
+
+
+def refuse_server_options(options: ServerOptions) -> None:
+    """Raise ConfigurationError if options name a server although the document does."""
+    if options != ServerOptions():
+        why = "the document names the servers, and server options only work with --target"
+        raise ConfigurationError(
+            "find the server",
+            why,
+            hint="omit the server options, or correct spec.connection and spec.backup.auth",
+        )
+
+
+class _Variables:
+    """The environment variables that OpenBao's and Vault's tools use."""
+
+    def __init__(self, environment: Mapping[str, str]) -> None:
+        self._environment = environment
+
+    def get(self, name: str) -> str:
+        """The value of BAO_<name>, or else of VAULT_<name>. Empty if neither is set."""
+        return self._environment.get(self.named(name), "")
+
+    def named(self, name: str) -> str:
+        """The name of the variable that is used."""
+        names = [f"{prefix}{name}" for prefix in _PREFIXES]
+        return next((each for each in names if self._environment.get(each)), names[0])
+
+
+def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, str]:
+    """The path of the helper, and the file that names it. Both are empty if there is none.
+
+    Raises ConfigurationError if the file cannot be read, or does not name a program by its absolute path.
+    """
+    named = next((environment[name] for name in _VARIABLES if environment.get(name)), "")
+    files = [Path(named).expanduser()] if named else [home / name for name in FILES]
+    for file in files:
+        if helper := _read_helper(file):
+            return helper, str(file)
+    return "", ""
+
+
+def _read_helper(file: Path) -> str:
+    """The helper that the file names. Empty without one: other tools have files of the same name."""
+    doing = f"read the token helper from {file}"
+    if may_be_secret(file):
+        return ""  # it may even be too long to look for
+    if not file.is_file():
+        return ""
+    found = _SETTING.search(_COMMENT.sub("", read_text(file, doing)))
+    if found is None:
+        return ""
+    try:
+        # Both languages write such texts alike.
+        helper, _ = json.JSONDecoder().raw_decode(found[1])
+    except (ValueError, RecursionError):
+        helper = None
+    if not isinstance(helper, str):
+        raise ConfigurationError(
+            doing, "token_helper does not name a program", hint='write: token_helper = "/PATH"'
+        )
+    if helper and not Path(helper).is_absolute():
+        why = f"{helper} is not an absolute path, so the program would depend on the working directory"
+        raise ConfigurationError(doing, why, hint='write: token_helper = "/PATH"')
+    return helper

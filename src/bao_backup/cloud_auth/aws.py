@@ -1,0 +1,68 @@
+"""The proof for the login method `aws`: a signed request to AWS's token service, which the server sends.
+
+Its answer names the identity that signed it. Source: Vault documentation, "AWS auth method (API)", login.
+"""
+
+from __future__ import annotations
+
+import os
+from base64 import b64encode
+from collections.abc import Mapping
+from functools import partial
+
+import msgspec
+
+from bao_backup.adapters.storage.credentials.cache import CredentialCache
+from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.s3.endpoints import amazon_url
+from bao_backup.adapters.storage.s3.identity import REMEDY, Keys, choose_identity
+from bao_backup.adapters.storage.s3.settings import authorities_of
+from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
+from bao_backup.adapters.storage.s3.token_services import fetch
+from bao_backup.cloud_auth.hints import with_hint
+from bao_backup.core.documents.auth import Auth
+from bao_backup.core.documents.target import Target
+from bao_backup.net.tls import trusting
+
+#: The region of the token service without a region in its name.
+GLOBAL_REGION = "us-east-1"
+_FORM = "application/x-www-form-urlencoded; charset=utf-8"
+_QUESTION = b"Action=GetCallerIdentity&Version=2011-06-15"
+_REMEDY = (
+    "give the machine or the pod an identity (see workloadIdentity), or set AWS_ACCESS_KEY_ID and"
+    " AWS_SECRET_ACCESS_KEY"
+)
+
+
+def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
+    """Sign the request. It is valid for a few minutes, and permits nothing else.
+
+    Raises StorageError if there are no keys, and ConfigurationError.
+    """
+    region = auth.region or GLOBAL_REGION
+    # The server decides about FIPS: it sends the request to the endpoint that it is configured with.
+    url = f"{amazon_url('sts', region, {})}/" if auth.region else "https://sts.amazonaws.com/"
+    headers = {"content-type": _FORM}
+    if auth.audience:
+        headers["x-vault-aws-iam-server-id"] = auth.audience
+    signed = sign(_keys(region, doing), SignableRequest("POST", url, _QUESTION, headers), region, "sts")
+    return {
+        "iam_http_request_method": "POST",
+        "iam_request_url": b64encode(url.encode()).decode(),
+        "iam_request_body": b64encode(_QUESTION).decode(),
+        "iam_request_headers": b64encode(msgspec.json.encode(signed)).decode(),
+    }
+
+
+def _keys(region: str, doing: str) -> Keys:
+    """The keys of the environment's identity, never those of a store."""
+    translator = Translator(doing)
+    authorities = authorities_of({}, os.environ)
+    asking = RequestContext(doing, partial(trusting, authorities), translator)
+    with with_hint(REMEDY, _REMEDY):
+        identity = choose_identity(Target(), {}, os.environ.get("AWS_REGION") or region, os.environ, doing)
+        if isinstance(identity, Keys):
+            return identity
+        # Repeats the request where the service is unavailable.
+        return CredentialCache(partial(fetch, identity, asking), translator).current().keys

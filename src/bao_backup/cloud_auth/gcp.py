@@ -1,0 +1,55 @@
+"""The proof for the login method `gcp`: a token of Google, or of a service account's key, for one role.
+
+Source: Vault documentation, "Google Cloud auth method", login.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from datetime import UTC, datetime
+from functools import partial
+
+from google.auth import compute_engine, jwt
+
+from bao_backup.adapters.storage.credentials.request import RequestContext
+from bao_backup.adapters.storage.errors.translate import Translator
+from bao_backup.adapters.storage.gcs.auth_transport import GoogleRequest
+from bao_backup.adapters.storage.gcs.identity import Machine, ServiceAccount, choose_identity
+from bao_backup.adapters.storage.gcs.token_services import ask_machine, refreshed
+from bao_backup.core.documents.auth import Auth
+from bao_backup.core.errors.storage import StorageLoginError
+from bao_backup.net.tls import trusting
+
+#: The lifetime of a token that a key signs, in seconds: what a role accepts by default.
+_LIFE = 900
+_REMEDY = (
+    "run on Google Cloud with a service account, or set GOOGLE_APPLICATION_CREDENTIALS to a service "
+    "account key"
+)
+
+
+def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
+    """A token that is good for this role alone.
+
+    Raises StorageError if there is no identity, and ConfigurationError.
+    """
+    identity = choose_identity({}, os.environ, doing)
+    match identity:
+        case ServiceAccount():
+            ends = int(datetime.now(UTC).timestamp()) + _LIFE
+            claims = {"sub": identity.email, "aud": f"vault/{auth.role}", "exp": ends}
+            return {"jwt": jwt.encode(identity.signer, claims).decode()}
+        case Machine():
+            asking = RequestContext(doing, trusting, Translator(doing))
+            return {"jwt": ask_machine(identity, asking, partial(_of_machine, auth.role), _REMEDY)}
+        case _:
+            why = f"{identity.in_words} cannot provide a token for a server login"
+            raise StorageLoginError(doing, why, hint=_REMEDY)
+
+
+def _of_machine(role: str, request: GoogleRequest) -> str:
+    """The identity of the service account, with that of the instance if there is one."""
+    audience = f"http://vault/{role}"
+    credentials = compute_engine.IDTokenCredentials(request, audience, use_metadata_identity_endpoint=True)
+    return refreshed(credentials, request).token

@@ -1,0 +1,107 @@
+"""The history: copies of the receipts and statements that were deleted, so that `report` outlives retention.
+
+A record claims nothing by itself. It holds the objects byte for byte, with their signatures, so whoever
+prunes needs no signing key. Only `report` reads it. `docs/reference/formats.md` has the format.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from datetime import datetime, timedelta
+from hashlib import sha256
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.core.bounds import decode_json
+from bao_backup.core.catalog.names import HistoryName, history_key, moved_to, parse_history_key
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.storage.settings import MIB
+from bao_backup.core.values import Moment, Value
+
+HISTORY_VERSION = 1
+#: A record takes no further backup beyond the first size. Readers refuse one beyond the second.
+_FULL, MAXIMUM_RECORD_SIZE = 2 * MIB, 32 * MIB
+#: One prune deletes at most so many records, the oldest first.
+_EXPIRED_AT_ONCE = 200
+
+
+class Entry(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """One backup, as it was listed, and the texts of the objects beside it."""
+
+    key: str
+    size: int
+    modified: Moment
+    #: Only its receipt was left.
+    lost: bool = False
+    #: False: the backup stayed, and only these objects were deleted.
+    deleted: bool = True
+    #: By what follows the backup's key in theirs: ".json" is the receipt.
+    objects: dict[str, str]
+
+
+class Record(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The backups of one deletion."""
+
+    history: int = HISTORY_VERSION
+    time: Moment
+    tool: str
+    backups: tuple[Entry, ...]
+
+
+class _Version(msgspec.Struct):
+    history: int
+
+
+def encode_records(entries: Iterable[Entry], now: datetime, days: int, tool: str) -> dict[str, bytes]:
+    """The records for these entries of one folder, by key."""
+    records = {}
+    for group in _groups(entries):
+        body = msgspec.json.format(msgspec.json.encode(Record(time=now, tool=tool, backups=group))) + b"\n"
+        folder = group[0].key.rpartition("/")[0]
+        records[history_key(HistoryName(folder, now, days, _digest(body)))] = body
+    return records
+
+
+def _groups(entries: Iterable[Entry]) -> Iterator[tuple[Entry, ...]]:
+    group: list[Entry] = []
+    size = 0
+    for entry in entries:
+        group.append(entry)
+        size += sum(map(len, entry.objects.values()))
+        if size >= _FULL:
+            yield tuple(group)
+            group, size = [], 0
+    if group:
+        yield tuple(group)
+
+
+def decode_record(body: bytes, name: HistoryName) -> Record:
+    """Read a record, and check that it fits its name. Raises VerificationError."""
+    doing = f"read {history_key(name)}"
+    if len(body) > MAXIMUM_RECORD_SIZE or _digest(body) != name.digest:
+        raise VerificationError(doing, "the record's digest does not match its name")
+    try:
+        if (version := msgspec.json.decode(body, type=_Version).history) != HISTORY_VERSION:
+            raise VerificationError(doing, f"unsupported version {version}, expected {HISTORY_VERSION}")
+        record = decode_json(body, Record)
+    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        raise VerificationError(doing, f"not a history record: {error}") from None
+    if record.time.replace(microsecond=0) != name.moment:
+        raise VerificationError(doing, "the record's time does not match its name")
+    entries = (replace(entry, key=moved_to(name.prefix, entry.key)) for entry in record.backups)
+    return replace(record, backups=tuple(entries))
+
+
+def expired_records(keys: Iterable[str], folder: str, now: datetime, days: int) -> list[str]:
+    """The records that are older than `days`, and than the days in their own names.
+
+    So a prune that does not know the document deletes nothing that the document wanted to keep.
+    """
+    names = (name for key in keys if (name := parse_history_key(key, folder)))
+    expired = (name for name in names if now - name.moment > timedelta(days=max(days, name.days)))
+    return sorted(map(history_key, expired))[:_EXPIRED_AT_ONCE]
+
+
+def _digest(body: bytes) -> str:
+    return sha256(body).hexdigest()[:16]

@@ -1,0 +1,249 @@
+"""Compares the facts of a store with what backups need. Each fact becomes a line of a check."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Sequence
+from datetime import timedelta
+from itertools import chain
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import PRE_UPGRADE_KIND
+from bao_backup.core.check.report import CheckLine, failed, not_permitted, passed, skipped, warned
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.policies.lifecycle import CENTURY
+from bao_backup.core.retention.holds import SPARE_PINS, expires, spares
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
+from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
+from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.core.values import Value
+
+#: The lines about facts, in order.
+FACTS = ("versioning", "lock", "lifecycle", "uploads", "encryption", "space")
+_DAY = 24 * 3600
+#: Backups up to this age should be readable at once.
+_RECENT_DAYS = 7
+#: The maximum number of days for each unit of a keep rule.
+_LENGTHS = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 31, "yearly": 366}
+
+
+class StoreExpectations(Value, frozen=True, kw_only=True):
+    """What the configuration expects of the store."""
+
+    #: The folder of the backups.
+    prefix: str
+    retention: RetentionPolicy | None = None
+    #: The days for which each object is locked. 0: no lock.
+    lock_days: int = 0
+    #: Whether the target says that the bucket's default locks objects.
+    locked_by_default: bool = False
+    #: The requested encryption of uploads. Empty: the store's default.
+    encryption: str = ""
+    #: A backup that was stored in the folder. Empty: none is known.
+    earlier: str = ""
+    #: The time limit of a run, in seconds.
+    deadline_seconds: float = 0
+    #: The size of the largest backup in bytes. 0: there is none.
+    largest: int = 0
+    #: The backups that are pinned now.
+    pinned: tuple[StoredBackup, ...] = ()
+    #: Whether the store told the lock of a new object. None: no object was written.
+    lock_seen: bool | None = None
+    #: Whether the identity deleted the probes, and so could prune.
+    may_delete: bool = False
+
+
+def judge_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
+    """A line for each fact."""
+    return (
+        _versioning(facts, expected),
+        _unknown_lock(facts, expected) or _lock(facts, expected),
+        _lifecycle(facts, expected),
+        _uploads(facts, expected),
+        _encryption(facts, expected),
+        _space(facts, expected),
+    )
+
+
+def _unseen(name: str, what: str, why: UnknownFact) -> CheckLine:
+    if why is UnknownFact.NOT_PERMITTED:
+        return not_permitted(
+            name,
+            f"the identity has no permission to read {what}",
+            "only this check needs that permission; ask the store's owner about the setting",
+        )
+    return skipped(name, f"the store does not report {what}")
+
+
+def _versioning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    name = "versioning"
+    if isinstance(facts.versioning, UnknownFact):
+        return _unseen(name, "the versioning status", facts.versioning)
+    if not facts.versioning:
+        return passed(name, "off: deleted objects cannot be recovered")
+    stays = "on: deleted backups remain as old versions" if drops(expected.retention) else "on"
+    remedy = (
+        "add a lifecycle rule that removes old versions after a few days" if drops(expected.retention) else ""
+    )
+    return passed(name, stays, remedy)
+
+
+def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
+    """A warning if runs do not know the locks that the bucket sets by default."""
+    if expected.lock_days:
+        return None
+    if expected.locked_by_default and expected.lock_seen is False:
+        remedy = "set a default retention on the bucket, and grant the identity s3:GetObjectRetention"
+        return warned("lock", "s3.objectLock is set, but no lock was found on the test object", remedy)
+    if (
+        not facts.locks_unreadable
+        or facts.lock is False
+        or not (expected.may_delete or drops(expected.retention))
+    ):
+        return None
+    remedy = "grant the identity s3:GetObjectRetention, which bao-backup policy store includes for retention"
+    if facts.locks_expected or facts.lock_default:
+        words = "the store locks objects, but the identity cannot read locks, so retention deletes nothing"
+        return warned("lock", words, remedy)
+    words = "the identity cannot read locks, so retention would hide a locked backup behind a delete marker"
+    return warned("lock", words, remedy)
+
+
+def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    name = "lock"
+    if isinstance(facts.lock, UnknownFact):
+        line = _unseen(name, "the object lock configuration", facts.lock)
+        if not expected.lock_days:
+            return line
+        return not_permitted(name, line.words, "the first backup will show whether objectLock works")
+    if not facts.lock:
+        if not expected.lock_days:
+            return passed(name, "off: anyone with delete permission can delete backups")
+        why = (
+            f"objectLock is set to {count_in_words(expected.lock_days, 'day')}, but object lock is not "
+            "enabled in the store"
+        )
+        hint = "create a bucket with object lock, or remove objectLock from spec.backup.target"
+        return failed(name, StorageError("use object lock", why, hint=hint))
+    by_itself = (
+        f"; the store also locks each object by default: {facts.lock_default}" if facts.lock_default else ""
+    )
+    if expected.lock_days:
+        asked = f"on, and each backup is locked for {count_in_words(expected.lock_days, 'day')}"
+        return passed(
+            name,
+            f"{asked}{by_itself}; the first backup will show whether the identity has permission to lock",
+        )
+    return passed(name, f"on{by_itself or ', but not used'}")
+
+
+def _lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    name = "lifecycle"
+    if isinstance(facts.lifecycle, UnknownFact):
+        return _unseen(name, "the lifecycle rules", facts.lifecycle)
+    concerned = [rule for rule in facts.lifecycle if rule.concerns(f"{expected.prefix}/")]
+    if not concerned:
+        return passed(name, "no lifecycle rule removes backups")
+    told = ", ".join(rule.words for rule in concerned)
+    if danger := next(_dangers(concerned, expected), None):
+        return warned(name, f"{told}: {danger[0]}", danger[1])
+    early = {rule: words for rule in concerned if (words := _too_early(rule, expected))}
+    if not early:
+        return passed(name, f"{told}: no earlier than retention would")
+    remedy = (
+        "set the rule to act later than retention, or remove the rule: it could delete the last good backup"
+    )
+    if all(rule.archive for rule in early):
+        remedy = (
+            "an archived backup must be retrieved from the archive tier before a restore; keep the "
+            "receipts (.json) readable"
+        )
+    return passed(name, f"{told}, but {'; '.join(dict.fromkeys(chain(*early.values())))}", remedy)
+
+
+def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
+    """What the rules do to the newest backups and to pinned ones, each with its remedy."""
+    for rule in rules:
+        if rule.date:
+            yield "this affects even the newest backups", "use a number of days in the rule instead of a date"
+        elif rule.archive and rule.days < _RECENT_DAYS:
+            hours = "restoring a recent backup would have to wait for hours"
+            yield hours, f"set the rule to archive after {_RECENT_DAYS} days or more"
+        for backup in expected.pinned:
+            until = backup.pinned_until
+            if until is not None and expires(rule, backup, until) and not spares(rule, until):
+                yield f"this also affects the pinned backup {backup.key}", SPARE_PINS
+
+
+def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
+    """The backups that a rule of the store deletes before the policy does, for each class."""
+    retention = expected.retention
+    classes: list[tuple[str, str, ClassPolicy | None]] = [("", CENTURY, retention)]
+    if retention is not None and retention.pre_upgrade is not None:
+        classes.append((f" of the class {PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", retention.pre_upgrade))
+    found: list[str] = []
+    for whose, beginning, policy in classes:
+        if not rule.concerns(f"{expected.prefix}/{beginning}"):
+            continue
+        kept = kept_days(policy)
+        if kept is None:
+            found.append(f"retention keeps backups{whose} with no age limit")
+        elif rule.days < kept:
+            found.append(f"retention keeps backups{whose} for {count_in_words(math.ceil(kept), 'day')}")
+    return found
+
+
+def kept_days(policy: ClassPolicy | None) -> float | None:
+    """How many days the policy may keep a backup. None: no limit."""
+    if policy is None or not (policy.has_limit or policy.keep_rules):
+        return None
+    if policy.has_limit and policy.max_age is None:
+        return None  # only maxCount: the age is unknown
+    by_age = policy.max_age / timedelta(days=1) if policy.max_age is not None else 0.0
+    return max([by_age, *(_LENGTHS[rule] * count for rule, count, _ in policy.keep_rules)])
+
+
+def _uploads(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    name = "uploads"
+    if isinstance(facts.abandoned, UnknownFact):
+        return _unseen(name, "the rules for unfinished uploads", facts.abandoned)
+    concerned = [rule.days for rule in facts.abandoned if rule.concerns(f"{expected.prefix}/")]
+    if not concerned:
+        return passed(
+            name, "no lifecycle rule removes unfinished uploads; each run removes those of its own cluster"
+        )
+    days = min(concerned)
+    words = f"unfinished uploads are removed after {count_in_words(days, 'day')}"
+    if days * _DAY < expected.deadline_seconds:
+        return passed(name, words, "a run can take longer than that: set the rule to remove them later")
+    return passed(name, words)
+
+
+def _encryption(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    name = "encryption"
+    if expected.encryption:
+        return passed(name, f"requested with each upload: {expected.encryption}")
+    if isinstance(facts.encryption, UnknownFact):
+        return _unseen(name, "the encryption settings", facts.encryption)
+    return passed(name, f"the store's default: {facts.encryption}" if facts.encryption else "none")
+
+
+def _space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
+    name = "space"
+    if facts.free is None:
+        return skipped(name, "the store does not report its free space")
+    words = "; ".join(part for part in (f"{size_in_words(facts.free)} free", facts.access) if part)
+    if facts.free < expected.largest:
+        needed = (
+            f"the largest backup is {size_in_words(expected.largest)}: free up space, or keep fewer backups"
+        )
+        return passed(name, words, needed)
+    return passed(name, words)
+
+
+def drops(retention: RetentionPolicy | None) -> bool:
+    """Whether the policy ever drops a backup."""
+    if retention is None:
+        return False
+    policies = (retention, retention.pre_upgrade)
+    return any(policy is not None and (policy.has_limit or policy.keep_rules) for policy in policies)

@@ -1,0 +1,236 @@
+"""`spec.backup.scrub`, `prune`, `copy` and `restoreTest`: scheduled work beside the backups.
+
+`core.reconcile.backup.maintenance` decides when it starts.
+"""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from enum import StrEnum
+from typing import Annotated, Any, ClassVar
+
+import msgspec
+from msgspec import Meta
+
+from bao_backup.core.documents.schema.checks import check_age, check_schedule
+from bao_backup.core.documents.schema.part import SIZE, DocumentPart, checked
+from bao_backup.core.documents.schema.rules import Given, Rule
+from bao_backup.core.documents.target import SecretName, Target
+from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS
+
+#: A PiB.
+_MOST_BYTES = 2**50
+#: Files in the Secret of `unseal`, by seal: the unseal keys, one a line or as `operator init` printed them;
+#: the key of a static seal; the URL of a transit key, a token for it, and the CA of its server; the key of a
+#: cloud's key service, and the service's private address.
+UNSEAL_KEYS, STATIC_KEY = "unseal-keys", "static-key"
+TRANSIT_URL, TRANSIT_TOKEN, TRANSIT_CA = "transit-url", "transit-token", "transit-ca"
+KMS_KEY, KMS_ENDPOINT = "kms-key", "kms-endpoint"
+#: `deploy/seccomp` has it. The kubelet looks for it in its folder `seccomp`.
+DRILL_PROFILE = "bao-backup-drill.json"
+
+
+class _BySchedule(DocumentPart, frozen=True, kw_only=True):
+    """Work that is due by its schedule alone."""
+
+    @property
+    def every_successful_backups(self) -> int:
+        """After how many backups it is due. 0: by its schedule."""
+        return 0
+
+
+class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
+    """Stored backups are read again in turn."""
+
+    schedule: Annotated[
+        str,
+        Meta(min_length=1),
+        checked(check_schedule, "When to verify stored backups, in the same format as the backup schedule."),
+    ]
+    every_days: Annotated[
+        int, Meta(ge=1, le=3650, description="Verify each backup at least once in this many days.")
+    ] = DEFAULT_EVERY_DAYS
+    max_bytes_per_run: Annotated[
+        int,
+        SIZE,
+        Meta(ge=0, le=_MOST_BYTES, description="Read at most this many bytes in one run; 0 means no limit."),
+    ] = 0
+
+    @property
+    def valid_for(self) -> timedelta:
+        """How long one success speaks for the backups."""
+        return timedelta(days=self.every_days)
+
+
+class PruneSpec(_BySchedule, frozen=True, kw_only=True):
+    """Another identity applies the retention, so that backups need no right to delete."""
+
+    schedule: Annotated[
+        str,
+        Meta(min_length=1),
+        checked(check_schedule, "When to apply retention, in the same format as the backup schedule."),
+    ]
+    credentials_secret_ref: Annotated[
+        SecretName, Meta(description="Secret with storage credentials that are allowed to delete.")
+    ]
+
+    @property
+    def valid_for(self) -> timedelta:
+        """How long one success is valid. A late prune only costs space."""
+        return timedelta(days=36500)
+
+
+class CopySpec(_BySchedule, frozen=True, kw_only=True):
+    """Good backups are copied into a second target."""
+
+    schedule: Annotated[
+        str,
+        Meta(min_length=1),
+        checked(check_schedule, "When to copy missing backups, in the same format as the backup schedule."),
+    ]
+    target: Annotated[
+        Target, Meta(description="The secondary target. Copies keep their keys, including the path prefix.")
+    ]
+    max_age: Annotated[
+        str,
+        checked(
+            check_age,
+            "Do not copy backups older than this, e.g. 2d. Default: copy all. Set it if the secondary "
+            "target deletes backups by its own policy, or they are copied again.",
+        ),
+    ] = ""
+
+    @property
+    def valid_for(self) -> None:
+        """How long one success speaks for the backups: by the schedule."""
+        return
+
+
+class DrillChoice(StrEnum):
+    """Which backup a drill restores."""
+
+    LATEST = "Latest"
+    OLDEST = "Oldest"
+    RANDOM = "Random"
+
+
+class Canary(DocumentPart, frozen=True, kw_only=True):
+    """A secret that a restored server must return."""
+
+    path: Annotated[
+        str,
+        Meta(
+            min_length=1,
+            max_length=1024,
+            description="Path of the secret, including its namespace and engine.",
+        ),
+    ]
+    #: As `core.drill.canary.secret_digest` makes it; empty where any value will do.
+    sha256: Annotated[
+        str,
+        Meta(
+            pattern="^([0-9a-f]{64})?$",
+            description="SHA-256 of the secret's fields as JSON, as jq -cjS prints them.",
+        ),
+    ] = ""
+
+
+class DrillServer(DocumentPart, frozen=True, kw_only=True):
+    """The program that a drill starts: a file of this machine, or on Kubernetes a file of an image."""
+
+    binary: Annotated[
+        str,
+        Meta(
+            max_length=4096,
+            description="Outside Kubernetes: path of the server binary. Default: bao or vault on the PATH.",
+        ),
+    ] = ""
+    image: Annotated[
+        str, Meta(max_length=1024, description="On Kubernetes: an image with bao or vault on its PATH.")
+    ] = ""
+    seccomp_profile: Annotated[
+        str,
+        Meta(
+            min_length=1,
+            max_length=1024,
+            description="On Kubernetes: a seccomp profile on the nodes that allows creating namespaces.",
+        ),
+    ] = DRILL_PROFILE
+    resources: Annotated[
+        dict[str, Any], Meta(description="On Kubernetes: resources of the server's container.")
+    ] = msgspec.field(default_factory=dict)
+
+
+class DrillUnseal(DocumentPart, frozen=True, kw_only=True):
+    """The keys of the backups' seal."""
+
+    secret_ref: Annotated[
+        SecretName,
+        Meta(
+            description=(
+                "Secret with unseal-keys (Shamir), static-key, transit-url and transit-token, or kms-key."
+            )
+        ),
+    ]
+
+
+class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fields=False):
+    """Restore drills: `bao-backup drill` by a schedule. The existing operator has further fields here."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        Rule(
+            "schedule",
+            ~Given("server") | Given("schedule") | Given("everySuccessfulBackups"),
+            "expected a schedule, or everySuccessfulBackups",
+        ),
+        Rule(
+            "everySuccessfulBackups",
+            ~Given("schedule") | ~Given("everySuccessfulBackups"),
+            "expected either schedule or everySuccessfulBackups",
+        ),
+        Rule(
+            "canaries",
+            Given("unseal") | ~Given("canaries"),
+            "expected unseal to be set too: without keys, the server stays sealed",
+        ),
+    )
+
+    schedule: Annotated[
+        str, checked(check_schedule, "When to run a drill, in the same format as the backup schedule.")
+    ] = ""
+    every_successful_backups: Annotated[
+        int,
+        Meta(
+            ge=0,
+            le=10_000,
+            description="Run a drill after this many successful backups, instead of on a schedule.",
+        ),
+    ] = 0
+    select: Annotated[DrillChoice, Meta(description="Which backup to restore.")] = DrillChoice.LATEST
+    server: Annotated[
+        DrillServer | None,
+        Meta(description="The server that loads backups. Without it, no drills run."),
+    ] = None
+    unseal: Annotated[
+        DrillUnseal | None, Meta(description="The seal's keys. Without them, a drill checks less.")
+    ] = None
+    identity_secret_ref: Annotated[
+        SecretName | None, Meta(description="Secret with the identities (private keys) that decrypt backups.")
+    ] = None
+    canaries: Annotated[
+        tuple[Canary, ...], Meta(max_length=64, description="Secrets that the server must return.")
+    ] = ()
+    deadline_seconds: Annotated[int, Meta(ge=60, le=24 * 3600, description="Timeout for a drill.")] = 3600
+    valid_days: Annotated[
+        int, Meta(ge=1, le=3650, description="Days for which a successful drill remains valid.")
+    ] = 30
+
+    @property
+    def identity_secret(self) -> str:
+        """The name of the Secret with the identities. Empty if there is none."""
+        return self.identity_secret_ref.name if self.identity_secret_ref else ""
+
+    @property
+    def valid_for(self) -> timedelta:
+        """How long one success speaks for the backups."""
+        return timedelta(days=self.valid_days)

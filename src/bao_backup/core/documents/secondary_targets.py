@@ -1,0 +1,119 @@
+"""`spec.backup.secondaryTargets`: further targets, each with its own retention."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from operator import attrgetter
+from typing import Annotated, ClassVar
+
+from msgspec import Meta
+
+from bao_backup.core.documents.encryption import first_key
+from bao_backup.core.documents.maintenance import CopySpec, PruneSpec
+from bao_backup.core.documents.retention import RetentionSpec
+from bao_backup.core.documents.schema.checks import TextRule, check_schedule
+from bao_backup.core.documents.schema.part import DocumentPart, checked
+from bao_backup.core.documents.schema.rules import Given, Rule, only_if
+from bao_backup.core.documents.target import Target
+from bao_backup.core.storage.providers import Provider
+
+#: The names of `spec.backup.target` and of `spec.backup.copy`.
+PRIMARY, COPY = "primary", "copy"
+MOST_SECONDARY = 4
+#: The fields that say where a target's backups are.
+PLACE = dict.fromkeys(["provider", *(field for provider in Provider for field in provider.facts.place)])
+
+check_target_name = TextRule(
+    expected='expected a short name of lower-case letters, digits and -, such as "offsite"',
+    pattern=r"[a-z](?:[-a-z0-9]*[a-z0-9])?",
+    max_length=20,
+)
+
+
+class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
+    """A target that gets a verified copy of each backup."""
+
+    rules: ClassVar[tuple[Rule, ...]] = (
+        only_if(
+            "prune", Given("retention"), "expected retention to be set too: without rules, nothing is deleted"
+        ),
+    )
+
+    name: Annotated[
+        str, Meta(min_length=1), checked(check_target_name, "Name of the target, as used with --target-name.")
+    ]
+    target: Annotated[
+        Target, Meta(description="Where copies are stored. They keep their keys, including the path prefix.")
+    ]
+    schedule: Annotated[
+        str, checked(check_schedule, "When to copy missing backups. Default: after every backup.")
+    ] = ""
+    fallback: Annotated[
+        bool,
+        Meta(
+            description=(
+                "Store the backup here when the primary target fails. This target is then trusted like the "
+                "primary."
+            )
+        ),
+    ] = False
+    retention: Annotated[
+        RetentionSpec | None, Meta(description="How long this target keeps backups. Default: forever.")
+    ] = None
+    prune: Annotated[
+        PruneSpec | None,
+        Meta(
+            description="Apply this target's retention in separate runs, with separate storage credentials."
+        ),
+    ] = None
+
+
+def clashes(
+    primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
+) -> Iterator[tuple[str, str]]:
+    """The field and the expected value, for each secondary target with another's name or place."""
+    names = {PRIMARY, COPY} if copy else {PRIMARY}
+    places = [_place(each) for each in (primary, copy.target if copy else None) if each]
+    for number, each in enumerate(secondaries):
+        field = f"secondaryTargets[{number}]"
+        if not each or not each.target:  # it is wrong, which is reported already
+            continue
+        if each.name in names:
+            yield f"{field}.name", f"expected a unique name; already in use: {', '.join(sorted(names))}"
+        if _place(each.target) in places:
+            yield f"{field}.target", "expected a bucket or folder that no other target uses"
+        if primary and each.target.path_prefix.strip("/") not in {"", primary.path_prefix.strip("/")}:
+            yield (
+                f"{field}.target.pathPrefix",
+                "expected the primary target's prefix, or no value: copies keep their keys",
+            )
+        names.add(each.name or PRIMARY)
+        places.append(_place(each.target))
+
+
+def encryption_faults(
+    primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
+) -> Iterator[tuple[str, str]]:
+    """The same for each target whose copies would need a private key."""
+    if primary is None or not primary.recipients:
+        return
+    others = [(f"secondaryTargets[{n}]", each.target) for n, each in enumerate(secondaries) if each]
+    for field, target in (*others, ("copy", copy.target if copy else None)):
+        if target and target.recipients and not _same_recipients(target, primary):
+            why = (
+                "encrypted backups are copied byte for byte, and changing their recipients would need a "
+                "private key"
+            )
+            yield f"{field}.target.encryption", f"expected the recipients of the primary target: {why}"
+
+
+def _same_recipients(one: Target, other: Target) -> bool:
+    """Whether both have the same keys. A key in the comment of another one makes no document invalid."""
+    entries = (target.encryption.recipients if target.encryption else () for target in (one, other))
+    listed, listed_there = (set(map(first_key, texts)) for texts in entries)
+    return listed == listed_there or set(one.recipients) == set(other.recipients)
+
+
+def _place(target: Target) -> tuple[str, ...]:
+    parts = attrgetter("provider", "endpoint", "bucket", "path", "account")(target)
+    return tuple(str(each).rstrip("/") for each in parts)

@@ -1,0 +1,126 @@
+"""Why a finding is absent. Only evidence ends it: an invalid document or a lost status shows nothing."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from enum import Enum, auto
+
+from msgspec.structs import replace
+
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.status import BackupStatus, UpkeepStatus
+from bao_backup.core.health.finding import Code
+from bao_backup.core.health.fleet import ClusterHealth
+from bao_backup.core.health.objectives import Subject, judge_objectives
+from bao_backup.core.reconcile.backup.maintenance_kinds import UPKEEP, Upkeep
+
+
+class Absence(Enum):
+    """What it means that a cluster does not have a finding any more."""
+
+    REPAIRED = auto()
+    #: The document no longer asks for the work that the finding was about.
+    UNWATCHED = auto()
+    UNKNOWN = auto()
+
+
+_OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
+#: Each good backup reports on these anew.
+_OF_RESULTS = _OF_RETENTION | {
+    Code.CLUSTER_FORKED,
+    Code.INVENTORY_DROPPED,
+    Code.KEYS_NOT_PROVEN,
+    Code.PRIMARY_TARGET_FAILING,
+}
+_OF_UPKEEP = {f"{kind.event}{end}": kind for kind in UPKEEP for end in ("Failed", "Overdue")}
+_SUBJECTS: dict[str, Subject] = {
+    Code.BACKUP_OVERDUE: Subject.BACKUP,
+    Code.SCRUB_OVERDUE: Subject.VERIFICATION,
+    Code.DRILL_OVERDUE: Subject.DRILL,
+}
+
+
+def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime, about: str = "") -> Absence:
+    """Why the cluster lacks the finding that began at `since`, and has the subject `about`."""
+    document = cluster.read_document()
+    if document is None:
+        return Absence.UNKNOWN
+    backup = document.spec.backup
+    if code in {Code.INVALID_DOCUMENT, Code.NOT_CONFIGURED}:
+        return Absence.REPAIRED
+    if backup is None:
+        return Absence.UNWATCHED
+    if absence := _absence_in_target(code, since, about, backup, cluster.status):
+        return absence
+    # Without the grace of a schedule that was just resumed.
+    objectives = judge_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
+    subject = _SUBJECTS.get(code)
+    objective = objectives.get(subject) if subject else None
+    if objective is None and not _is_watched(code, backup):
+        return Absence.UNWATCHED
+    if objective is not None and objective.last is not None and not objective.is_missed(now):
+        repaired = True
+    elif kind := _OF_UPKEEP.get(code):
+        repaired = _upkeep_is_repaired(kind, code, since, cluster.status)
+    else:
+        repaired = _is_repaired(code, since, cluster.status)
+    return Absence.REPAIRED if repaired else Absence.UNKNOWN
+
+
+def _absence_in_target(
+    code: str, since: datetime, target: str, backup: BackupSpec, status: BackupStatus
+) -> Absence | None:
+    """As `absence_of`, for the findings that are known by their target. None for the others."""
+    if target and code in _OF_UPKEEP:
+        return _absence_at(_OF_UPKEEP[code].at(target), code, since, backup, status)
+    if code != Code.BACKUPS_MISSING:
+        return None
+    if target and target not in backup.target_names:
+        return Absence.UNWATCHED
+    if any(known.target == target for known in status.holdings):
+        return Absence.REPAIRED
+    # An older executor reports no holdings, and has this finding only with retention.
+    return Absence.UNKNOWN if target or status.last_backup_time is None else None
+
+
+def _absence_at(
+    kind: Upkeep, code: str, since: datetime, backup: BackupSpec, status: BackupStatus
+) -> Absence:
+    if kind.spec(backup) is None:
+        return Absence.UNWATCHED
+    return Absence.REPAIRED if _upkeep_is_repaired(kind, code, since, status) else Absence.UNKNOWN
+
+
+def _is_watched(code: str, backup: BackupSpec) -> bool:
+    if kind := _OF_UPKEEP.get(code):
+        return kind.spec(backup) is not None
+    if code in _OF_RETENTION:
+        return backup.run_policy is not None
+    return code != Code.CHECK_FAILED or backup.check_on_create
+
+
+def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
+    last = status.last_backup_time
+    backed_up = last is not None and last >= since
+    match code:
+        case Code.BACKUP_FAILING:
+            return backed_up or _holds(status, "BackupReady")  # the run's clock may be behind
+        case Code.BACKUP_OVERDUE:
+            return backed_up
+        case Code.CHECK_FAILED:
+            return backed_up or _holds(status, "ConfigurationProven")
+        case Code.CREDENTIAL_EXPIRING:
+            return last is not None or _holds(status, "ConfigurationProven")
+        case _:
+            return last is not None or code not in _OF_RESULTS
+
+
+def _upkeep_is_repaired(kind: Upkeep, code: str, since: datetime, status: BackupStatus) -> bool:
+    succeeded = (kind.status_in(status) or UpkeepStatus()).last_success_time is not None
+    # A status that is older than the finding was not lost, so the deadline has really moved.
+    return succeeded or (code.endswith("Overdue") and (status.first_seen or since) < since)
+
+
+def _holds(status: BackupStatus, type_: str) -> bool:
+    condition = status.condition(type_)
+    return condition is not None and condition.status == "True"

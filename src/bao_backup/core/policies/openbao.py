@@ -1,0 +1,125 @@
+"""The policy bundle for OpenBao or Vault: the policy, the role that grants it, and the commands.
+
+Sources: Vault and OpenBao documentation, "Raft storage backend (API)", "Policies", and the page of each
+auth method. Tests on a real server run these commands, and remove each capability in turn, to show that it is
+needed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from bao_backup.core.policies.bundle import File, PolicyBundle, PolicyStep, command
+from bao_backup.core.policies.openbao_roles import login_steps
+from bao_backup.core.policies.request import PolicyRequest, Purpose
+from bao_backup.core.server.auth_methods import AuthMethod
+
+SNAPSHOT = "sys/storage/raft/snapshot"
+FORCE = "sys/storage/raft/snapshot-force"
+REVOKE = "auth/token/revoke-self"
+LOOKUP = "auth/token/lookup-self"
+RENEW = "auth/token/renew-self"
+MARKER = "sys/wrapping/wrap"
+MEMBERS = "sys/storage/raft/configuration"
+CAPABILITIES = "sys/capabilities-self"
+
+_VAULT_AS_BAO = 'command -v bao > /dev/null || bao() { vault "$@"; }'
+
+_WHY = {
+    SNAPSHOT: "Snapshots of the whole cluster: read is for backups, update is for restores.",
+    FORCE: "Restores a backup that has different unseal keys (force: true).",
+    REVOKE: "Revokes the token when the run ends.",
+    LOOKUP: "Reads when the token expires, and whether it is still valid after a restore.",
+    RENEW: "Renews a periodic token on each run, so that it does not expire.",
+    MARKER: "Writes a marker that a restore erases, to detect whether the restore happened.",
+    MEMBERS: "Reads the number of nodes, to show what will be overwritten.",
+    CAPABILITIES: "Checks the token's permissions before starting.",
+}
+
+
+def server_bundle(request: PolicyRequest) -> PolicyBundle:
+    """The policy, followed by the steps for the document's login method."""
+    if request.purpose in {Purpose.VERIFY, Purpose.PRUNE, Purpose.COPY}:
+        note = "No policy is needed: verify, list, show, download, prune and copy never contact the server."
+        return PolicyBundle(subject="server", about=request.where, notes=(note,))
+    policy = policy_name(request)
+    file = File(name=f"{policy}.hcl", content=to_hcl(rules(request)))
+    write = command("bao", "policy", "write", policy, file.name)
+    first = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
+    login = login_steps(request, policy) if request.auth else ()
+    return PolicyBundle(subject="server", about=request.where, steps=(first, *login), notes=_notes(request))
+
+
+def policy_name(request: PolicyRequest) -> str:
+    """The name of the policy in the server."""
+    return f"bao-{request.purpose}"
+
+
+def rules(request: PolicyRequest) -> dict[str, tuple[str, ...]]:
+    """Path -> capabilities: everything that a run needs. The policy `default` is not required."""
+    found: dict[str, tuple[str, ...]] = {}
+    if request.purpose is Purpose.BACKUP:
+        found[SNAPSHOT] = ("read",)
+    else:
+        # Reading is for the safety backup, and for checking afterwards whose data the server holds.
+        found[SNAPSHOT] = ("read", "update")
+        if request.force:
+            found[FORCE] = ("update",)
+        found[LOOKUP] = ("read",)
+        found[MARKER] = ("update",)
+        found[MEMBERS] = ("read",)
+    if request.auth is None or request.auth.method is not AuthMethod.TOKEN:
+        found[REVOKE] = ("update",)
+    else:
+        found[LOOKUP] = ("read",)
+        if request.purpose is Purpose.BACKUP:
+            found[RENEW] = ("update",)
+    found[CAPABILITIES] = ("update",)
+    return found
+
+
+def to_hcl(rules_: Mapping[str, Sequence[str]]) -> str:
+    """The rules in HCL, as the server expects them."""
+    blocks = []
+    for path, capabilities in rules_.items():
+        words = ", ".join(f'"{each}"' for each in capabilities)
+        blocks.append(f'# {_WHY[path]}\npath "{path}" {{\n  capabilities = [{words}]\n}}')
+    return "\n\n".join(blocks)
+
+
+def _notes(request: PolicyRequest) -> tuple[str, ...]:
+    found = [
+        (
+            "Run this in the root namespace, with permission to write policies and roles. If bao is "
+            "not installed, the commands use vault."
+        ),
+        (
+            "The default policy is not needed: this policy includes the required parts of it, and "
+            "tokens are created without it. Anyone who can read a snapshot and has the unseal keys can "
+            "read all secrets."
+        ),
+    ]
+    if request.purpose is Purpose.RESTORE:
+        found.append(
+            "The read permission is for the safety backup, and for comparing the server with the backup "
+            "afterwards. Without it, the outcome may remain unknown. Do not give this role to anyone "
+            "permanently: anyone who can restore can replace every policy on the server."
+        )
+        found.append(
+            "secrets restore needs different permissions, which its --help lists. To restore an auth "
+            "method with its restrictions, they include identity/entity-alias, identity/group-alias, "
+            "identity/mfa/login-enforcement and sys/quotas."
+        )
+        if request.auth is not None and not request.auth.role:
+            found.append(
+                "The document has no role for restores, so configure this login in the OpenBaoRestore, or "
+                "log in and pass the token to restore --token-file. restore --kubernetes requires a role: "
+                "set spec.restore.jwtAuthRole, and print this policy again."
+            )
+        if not request.force:
+            found.append(f"A restore with force: true also needs {FORCE} (use --force to include it).")
+    if request.auth is None:
+        found.append("The document configures no login, so no role is printed.")
+    elif request.auth.method is AuthMethod.TOKEN:
+        found.append("A configured token is never revoked, so it needs no revoke permission.")
+    return tuple(found)

@@ -1,0 +1,162 @@
+"""Decides whether a backup continues the one before it, and whether a person has accepted that it does not.
+
+A backup that lost much data has shrunk. One whose Raft index is behind has forked: within one cluster the
+index never falls, not even across a restore, so it comes from other servers with the same cluster id.
+
+Each target compares with its own backups. So one event may leave marks on different backups in different
+targets. They are matched by the periods in which the event happened.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
+from typing import NamedTuple, TypeAlias
+
+from msgspec.structs import replace
+
+from bao_backup.core.attestations.predicates import (
+    ForkedBackup,
+    ForkSide,
+    PastRestore,
+    ShrunkBackup,
+    UndoneBackup,
+)
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.names import backups_named_in, parse_key, plain_key, short_name
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.snapshot.inventory_change import AreaChange, is_loss
+from bao_backup.core.text import time_in_words
+
+Mark: TypeAlias = ShrunkBackup | ForkedBackup
+
+FORK_ADVICE = (
+    "if a restored clone of the cluster writes to this target, give the clone its own target and back up "
+    "the original cluster; after that, or if you recovered from a disaster, run bao-backup accept"
+)
+#: What every message about a loss says, if a restore accounts for it.
+AFTER_RESTORE = "the likely cause is the restore"
+
+#: The longest time between a server's choice of a snapshot's index and the start of its stream.
+_MAX_STREAM_DELAY = timedelta(minutes=1)
+#: How many servers of each side a fork's mark names.
+_MAX_SERVERS = 3
+
+
+class Break(NamedTuple):
+    """A loss or a fork that happened after one backup, and no later than another one."""
+
+    kind: AttestationKind
+    #: The key of the marked backup.
+    backup: str
+    #: The key of the backup that it was compared with. Empty if unknown.
+    previous: str = ""
+    #: What was lost. Empty for a fork, and if it is unknown.
+    areas: tuple[AreaChange, ...] = ()
+
+
+def break_of(key: str, mark: Mark) -> Break:
+    """What the mark on the backup `key` stands for."""
+    if isinstance(mark, ForkedBackup):
+        return Break(AttestationKind.FORKED, key, mark.previous)
+    return Break(AttestationKind.SHRUNK, key, mark.previous, mark.areas)
+
+
+def is_certainly_earlier(before: Receipt, after: Receipt) -> bool:
+    """Whether the server chose the index of one snapshot before the other one was requested.
+
+    Runs may overlap, and then their streams may start in the other order than their indexes.
+    """
+    chosen_by = before.stream_started or before.finished
+    if chosen_by is None or after.started is None:
+        return False
+    return chosen_by <= max(after.started, (after.stream_started or after.started) - _MAX_STREAM_DELAY)
+
+
+def has_forked(before: Receipt, after: Receipt) -> bool:
+    """Whether a later backup of the same cluster is behind an earlier one."""
+    same_cluster = bool(after.cluster.id) and after.cluster.id == before.cluster.id
+    return same_cluster and after.snapshot.index < before.snapshot.index
+
+
+def side_of(receipt: Receipt) -> ForkSide:
+    """What tells this backup's servers from those on the other side of a fork."""
+    snapshot = receipt.snapshot
+    addresses = tuple(server.address for server in snapshot.servers[:_MAX_SERVERS])
+    return ForkSide(index=snapshot.index, term=snapshot.term, servers=addresses)
+
+
+def describe_break(mark: Mark) -> str:
+    """What was lost, or both sides of a fork."""
+    previous = mark.previous.rpartition("/")[2]
+    if isinstance(mark, ForkedBackup):
+        before, after = mark.before, mark.after
+        behind = f"its Raft index {after.index} is behind {before.index} in {previous}"
+        if after.servers == before.servers:
+            return behind
+        return f"{behind} (its servers: {', '.join(after.servers)}; before: {', '.join(before.servers)})"
+    loss = f"{', '.join(area.loss_in_words for area in mark.areas)} since {previous}"
+    return f"{loss}; {describe_restore(mark.restore)}" if mark.restore else loss
+
+
+def describe_restore(restore: PastRestore) -> str:
+    """That this restore probably caused a loss."""
+    return f"{AFTER_RESTORE} of {restore.restored} at {time_in_words(restore.time)}"
+
+
+def advice_on_loss(loss: str) -> str:
+    """What to do about "NAME has shrunk since NAME". Earlier releases name only the first backup."""
+    shrunk, *others = map(short_name, backups_named_in(loss.partition(";")[0]) or ["ID"])
+    accept = f"bao-backup accept {shrunk}"
+    look = f"bao-backup diff {others[0]} {shrunk}" if others else f"bao-backup show {shrunk}"
+    if AFTER_RESTORE in loss:
+        return f"do not undo the restore if it was intended: check with {look}, and run {accept}"
+    return f"review the loss with {look}; restore any data deleted by mistake, and run {accept}"
+
+
+def is_caused_by(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
+    """Whether the restore overwrote the servers of the backup `after`, and accounts for its whole loss."""
+    servers = {server.address for server in after.snapshot.servers}
+    if undone.servers and servers and servers.isdisjoint(undone.servers):
+        return False  # a trial restore into other servers
+    by_restore = Break(AttestationKind.SHRUNK, after.key, mark.previous, undone.areas)
+    return bool(undone.areas) and is_explained(break_of(after.key, mark), [by_restore], percent)
+
+
+def is_explained(found: Break, known: Iterable[Break], percent: int) -> bool:
+    """Whether the `known` breaks account for this one, but for a rest that would not be marked by itself."""
+    related = [other for other in known if is_same_event(found, other)]
+    if not found.areas or not all(other.areas for other in related):
+        return bool(related)
+    return not any(is_loss(_without(area, related), percent) for area in found.areas) and bool(related)
+
+
+def _without(area: AreaChange, related: Sequence[Break]) -> AreaChange:
+    """The change, as if the losses of the related breaks had not happened."""
+    explained = 0
+    # Several targets' marks of one event start at the same backup, and count once.
+    for other in {plain_key(other.previous): other for other in related}.values():
+        for theirs in other.areas:
+            if f"{area.name}/".startswith(f"{theirs.name}/") or theirs.name.startswith(f"{area.name}/"):
+                explained += theirs.lost
+    return replace(area, entries_after=area.entries_after + explained)
+
+
+def is_same_event(one: Break, other: Break) -> bool:
+    """Whether both may be one event: they are of one kind, and their periods overlap."""
+    if one.kind != other.kind:
+        return False
+    if plain_key(one.backup) == plain_key(other.backup):
+        return True
+    times = [_slot_of(key) for key in (one.previous, one.backup, other.previous, other.backup)]
+    start, end, other_start, other_end = times
+    if start is None or end is None or other_end is None:
+        return False
+    if other_start is None:
+        return start < other_end <= end
+    return max(start, other_start) < min(end, other_end)
+
+
+def _slot_of(key: str) -> datetime | None:
+    name = parse_key(key, key.rpartition("/")[0])
+    return name.taken if name else None

@@ -1,0 +1,57 @@
+"""The rules of a retention policy. `core.retention.plan` explains and applies them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from datetime import datetime, timedelta
+
+from bao_backup.core.values import Value
+
+#: How long the history keeps the evidence of a deleted backup: a year, and the time to audit it.
+EVIDENCE_DAYS = 400
+
+
+class ClassPolicy(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The rules for one class of backups. 0 and None mean that a rule is not set."""
+
+    max_count: int = 0
+    max_age: timedelta | None = None
+    keep_hourly: int = 0
+    keep_daily: int = 0
+    keep_weekly: int = 0
+    keep_monthly: int = 0
+    keep_yearly: int = 0
+    #: The number of good backups that are never dropped. 0 still protects the newest.
+    min_keep: int = 1
+    #: The time zone of days, weeks, months and years.
+    time_zone: str = "UTC"
+
+    @property
+    def has_limit(self) -> bool:
+        """Whether a limit of count or age is set."""
+        return self.max_count > 0 or self.max_age is not None
+
+    @property
+    def keep_rules(self) -> tuple[tuple[str, int, Callable[[datetime], str]], ...]:
+        """The keep rules that are set: name, count, and the function that names a time's bucket."""
+        rules: tuple[tuple[str, int, Callable[[datetime], str]], ...] = (
+            ("hourly", self.keep_hourly, lambda taken: f"{taken:%Y-%m-%dT%H}"),
+            ("daily", self.keep_daily, lambda taken: f"{taken:%Y-%m-%d}"),
+            ("weekly", self.keep_weekly, lambda taken: f"{taken:%G-W%V}"),
+            ("monthly", self.keep_monthly, lambda taken: f"{taken:%Y-%m}"),
+            ("yearly", self.keep_yearly, lambda taken: f"{taken:%Y}"),
+        )
+        return tuple(rule for rule in rules if rule[1] > 0)
+
+
+class RetentionPolicy(ClassPolicy, frozen=True, kw_only=True):
+    """The rules for ordinary backups, and optionally for backups before upgrades."""
+
+    #: None: keep all backups that were taken before upgrades.
+    pre_upgrade: ClassPolicy | None = None
+    #: How long each backup is locked from the beginning of its upload; None: it is not.
+    locked_for: timedelta | None = None
+    #: Whether to count backups that `verify` adopted.
+    count_adopted: bool = False
+    #: How long the history keeps the evidence of a deleted backup.
+    evidence_days: int = EVIDENCE_DAYS

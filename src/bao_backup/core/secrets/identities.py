@@ -1,0 +1,155 @@
+"""Entities, groups, their aliases and login MFA, from a backup's records (`helper/identity/types.proto`)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from typing import NamedTuple, Protocol
+
+from bao_backup.core.secrets.areas import read_bucket
+from bao_backup.core.snapshot.protobuf import Fields, bytes_field, number_field, read_message
+
+#: The storage folders of entities, of the aliases of local auth methods, and of groups.
+ENTITIES, LOCAL_ALIASES, GROUPS = "packer/buckets/", "packer/local-aliases/", "packer/group/"
+
+
+class Alias(NamedTuple):
+    """Ties the name of a login, or of a group in it, to an entity or an external group."""
+
+    id: str
+    name: str
+    accessor: str
+    #: The id of its entity or group.
+    owner: str
+    of_group: bool = False
+    custom_metadata: Mapping[str, str] | None = None
+    #: The path of the auth method that has the accessor now. Only a server knows it.
+    method: str = ""
+
+
+class Identity(NamedTuple):
+    """An entity or a group."""
+
+    id: str
+    name: str
+    policies: tuple[str, ...] = ()
+    #: The ids of the groups that it is a direct member of.
+    groups: tuple[str, ...] = ()
+    disabled: bool = False
+    #: Of an external group: the accessor of its alias.
+    accessor: str = ""
+    has_metadata: bool = False
+
+
+class MfaRule(NamedTuple):
+    """A login MFA enforcement. It applies to a login that matches any of its fields."""
+
+    name: str
+    accessors: tuple[str, ...] = ()
+    types: tuple[str, ...] = ()
+    #: The ids of entities and groups.
+    identities: tuple[str, ...] = ()
+
+
+class Directory(Protocol):
+    """Looks up what an alias leads to, in one namespace."""
+
+    def entity(self, identifier: str) -> Identity | None:
+        """None if it is not known."""
+        ...
+
+    def group(self, identifier: str) -> Identity | None:
+        """None if it is not known."""
+        ...
+
+    def policy(self, name: str) -> str:
+        """The text of an ACL policy. Empty if it is not known."""
+        ...
+
+
+@dataclass
+class StoredIdentities:
+    """The `Directory` of one namespace in a backup."""
+
+    aliases: list[Alias] = field(default_factory=list)
+    mfa_rules: list[MfaRule] = field(default_factory=list)
+    policies: dict[str, str] = field(default_factory=dict)
+    entities: dict[str, Identity] = field(default_factory=dict)
+    groups: dict[str, Identity] = field(default_factory=dict)
+    #: The id of an entity -> those of its groups. Only groups store that.
+    memberships: dict[str, list[str]] = field(default_factory=dict)
+    #: The number of its records that cannot be read.
+    unreadable: int = 0
+
+    @cached_property
+    def attached_policies(self) -> set[str]:
+        """The names of the policies of all entities and groups. Ask only after all records are read."""
+        identities = (*self.entities.values(), *self.groups.values())
+        return {name.lower() for identity in identities for name in identity.policies}
+
+    def entity(self, identifier: str) -> Identity | None:
+        """See `Directory`."""
+        found = self.entities.get(identifier)
+        return found and found._replace(groups=tuple(self.memberships.get(identifier, ())))
+
+    def group(self, identifier: str) -> Identity | None:
+        """See `Directory`."""
+        return self.groups.get(identifier)
+
+    def policy(self, name: str) -> str:
+        """See `Directory`."""
+        return self.policies.get(name.lower(), "")
+
+    def take_bucket(self, name: str, text: bytes) -> None:
+        """Read a record of the identity engine by its storage path. Raises ValueError."""
+        for fields in read_bucket(text):
+            if name.startswith(GROUPS):
+                self._take_group(fields)
+                continue
+            self.aliases += _aliases(fields.get(1, ()))
+            if name.startswith(ENTITIES):
+                self._take_entity(fields)
+
+    def take_mfa_rule(self, text: bytes) -> None:
+        """Read an enforcement {1: name, 4: accessors, 5: types, 6: groups, 7: entities}."""
+        fields = read_message(text)
+        identities = _texts(fields, 6) + _texts(fields, 7)
+        self.mfa_rules.append(MfaRule(_text(fields, 1), _texts(fields, 4), _texts(fields, 5), identities))
+
+    def _take_entity(self, fields: Fields) -> None:
+        """Entity {1: aliases, 2: id, 3: name, 4: metadata, 8: policies, 11: disabled}."""
+        entity = Identity(_text(fields, 2), _text(fields, 3), _texts(fields, 8), has_metadata=4 in fields)
+        self.entities[entity.id] = entity._replace(disabled=bool(number_field(fields, 11)))
+
+    def _take_group(self, fields: Fields) -> None:
+        """Group {1: id, 2: name, 3: policies, 4: parents, 5: entities, 11: alias}."""
+        aliases = [alias._replace(of_group=True) for alias in _aliases(fields.get(11, ()))]
+        accessor = aliases[0].accessor if aliases else ""
+        group = Identity(
+            _text(fields, 1), _text(fields, 2), _texts(fields, 3), _texts(fields, 4), accessor=accessor
+        )
+        self.groups[group.id] = group
+        self.aliases += aliases
+        for member in _texts(fields, 5):
+            self.memberships.setdefault(member, []).append(group.id)
+
+
+def _aliases(messages: Iterable[int | bytes]) -> Iterator[Alias]:
+    """Alias {1: id, 2: its entity or group, 4: accessor, 7: name, 12: custom metadata}."""
+    for fields in (read_message(message) for message in messages if isinstance(message, bytes)):
+        pairs = (read_message(pair) for pair in fields.get(12, ()) if isinstance(pair, bytes))
+        custom = {_text(pair, 1): _text(pair, 2) for pair in pairs} or None
+        yield Alias(
+            _text(fields, 1), _text(fields, 7), _text(fields, 4), _text(fields, 2), custom_metadata=custom
+        )
+
+
+def _text(fields: Fields, number: int) -> str:
+    return bytes_field(fields, number).decode("utf-8", "replace")
+
+
+def _texts(fields: Fields, number: int) -> tuple[str, ...]:
+    return tuple(
+        value.decode("utf-8", "replace") for value in fields.get(number, ()) if isinstance(value, bytes)
+    )

@@ -1,0 +1,104 @@
+"""Turns the stored entry of an engine or auth method into the requests that enable it again.
+
+Compares a mount at the server with the request that enables it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from msgspec.structs import replace
+
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.secrets.fields import UnknownFieldsError, check_known, differing_fields, unknown_form
+from bao_backup.core.secrets.item import Item, Stage
+from bao_backup.core.secrets.roles import is_auth
+
+#: The stored number of a token type -> its name. 0 is the default.
+_TOKEN_TYPES = {1: "service", 2: "batch", 3: "default-service", 4: "default-batch"}
+_LOCKOUT = "user_lockout_config"
+#: A stored field of the lockout -> its name when it is read by the API.
+_LOCKOUT_FIELDS = {
+    "lockout_threshold": "user_lockout_threshold",
+    "lockout_duration": "user_lockout_duration",
+    "lockout_counter_reset": "user_lockout_counter_reset_duration",
+    "disable_lockout": "user_lockout_disable",
+}
+_NEW_METHOD = "its tokens stay revoked, and it gets a new accessor"
+_NANO = 10**9
+
+LIFETIMES = ("default_lease_ttl", "max_lease_ttl")
+#: Tuning that only Vault knows -> the value that it has while nobody sets it.
+_DEFAULTS: Mapping[str, Any] = {"identity_token_key": "default"}
+#: Servers take these under another name, and return them as the type.
+_ALIASES = ("type", "plugin_name")
+
+
+def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
+    """The item that enables a mount. Its name is the path of that call."""
+    config = {name: value for name, value in entry["config"].items() if value and name != _LOCKOUT}
+    config |= {name: f"{value // _NANO}s" for name, value in mount.lifetimes}
+    if "token_type" in config:
+        config["token_type"] = _TOKEN_TYPES.get(config["token_type"], config["token_type"])
+    body = {name: value for name, value in entry.items() if value} | {"type": mount.type, "config": config}
+    what = (
+        f"enables the {mount.type} {'auth method' if is_auth(mount) else 'engine'} with its original tuning"
+    )
+    lost = _NEW_METHOD if is_auth(mount) else "" if mount.is_kv else "earlier leases are not restored"
+    note = "; ".join(filter(None, (what, lost)))
+    return Item(mount_call(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
+
+
+def other_lifetimes(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:
+    """A warning for each tuned lifetime that the server's mount at `path` has otherwise in its `config`."""
+    for name, value in mount.lifetimes:
+        if (seconds := value // _NANO) != config.get(name, seconds):
+            yield (
+                f"warning: {path} lacks the backup's tuning {name}={seconds}s, so what it issues may have a "
+                "different lifetime; tune it yourself: a restore never tunes an existing mount"
+            )
+
+
+def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
+    """The lockout of an auth method, which only a later call can set. None if it has the server's."""
+    stored = entry["config"].get(_LOCKOUT)
+    if not stored:
+        return None
+    path = f"{mount_call(mount)}/tune"
+    try:
+        check_known(stored, _LOCKOUT_FIELDS)
+    except UnknownFieldsError as error:
+        return replace(unknown_form(path, error), stage=Stage.RESTRICTION, guards=mount.full_path)
+    fields = {new: stored[old] for old, new in _LOCKOUT_FIELDS.items() if old in stored}
+    fields = {name: value // _NANO if name.endswith("duration") else value for name, value in fields.items()}
+    return Item(path, fields, stage=Stage.RESTRICTION, guards=mount.full_path)
+
+
+def mount_call(mount: Mount) -> str:
+    """The path that enables a mount, with its namespace."""
+    return f"{mount.namespace}sys/{'' if is_auth(mount) else 'mounts/'}{mount.path[:-1]}"
+
+
+def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
+    """The item that creates a namespace, such as "team/a/". Parents come first."""
+    parent, slash, name = path[:-1].rpartition("/")
+    note = (
+        "creates the namespace; its tokens, token roles, leases, entities, groups and MFA rules are not "
+        "restored"
+    )
+    body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
+    return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)
+
+
+def other_tuning(request: Mapping[str, Any], entry: Mapping[str, Any]) -> list[str]:
+    """The sorted names of what the request sets, and the server's entry in its table has otherwise."""
+    wanted = _flat(request)
+    wanted |= {name: int(wanted[name].removesuffix("s")) for name in LIFETIMES if name in wanted}
+    return differing_fields(wanted, _flat(entry), _DEFAULTS)
+
+
+def _flat(mount: Mapping[str, Any]) -> dict[str, Any]:
+    options = {f"options.{name}": value for name, value in (mount.get("options") or {}).items()}
+    fields = {**mount, **(mount.get("config") or {}), **options}
+    return {name: value for name, value in fields.items() if name not in (*_ALIASES, "config", "options")}

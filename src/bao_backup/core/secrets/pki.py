@@ -1,0 +1,164 @@
+"""The records of a PKI engine as the fields of its API.
+
+Each decoder returns None for an unknown form. It raises UnknownFieldsError for a field that is unknown and
+set, or for an unknown value: either may restrict.
+"""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Mapping
+from typing import Any, NamedTuple
+
+from bao_backup.core.secrets.fields import UnknownFieldsError, check_known
+from bao_backup.core.secrets.kv import read_data
+
+
+class Form(NamedTuple):
+    """The fields of one kind of record. Spaces separate names."""
+
+    #: Those that the API calls the same.
+    plain: str
+    #: In the record -> in the API.
+    renamed: Mapping[str, str] = {}
+    #: Durations, by the API's names. Records count nanoseconds.
+    seconds: str = ""
+    #: The server's own state.
+    ignored: str = ""
+    #: What a new engine returns, where that is not empty.
+    defaults: Mapping[str, Any] = {}
+
+    def decode(self, text: bytes) -> dict[str, Any] | None:
+        """The API's fields. Those that are null are left out."""
+        record, seconds = read_data(text), self.seconds.split()
+        same = [name for name in (*self.plain.split(), *seconds) if name not in self.renamed.values()]
+        names = {name: name for name in same} | dict(self.renamed)
+        if not record:
+            return None
+        check_known(record, {*names, *self.ignored.split()})
+        fields = {new: record[name] for name, new in names.items() if record.get(name) is not None}
+        durations = {name: fields[name] for name in seconds if name in fields}
+        if not all(isinstance(each, int) for each in durations.values()):
+            return None
+        return fields | {name: each // 10**9 for name, each in durations.items()}
+
+
+_URLS = "issuing_certificates crl_distribution_points delta_crl_distribution_points ocsp_servers"
+#: By the path in the API.
+CONFIGS = {
+    "config/cluster": Form("path aia_path"),
+    "config/urls": Form(f"{_URLS} enable_templating"),
+    "config/crl": Form(
+        "expiry disable ocsp_disable ocsp_expiry auto_rebuild auto_rebuild_grace_period enable_delta "
+        "delta_rebuild_interval allow_expired_cert_revocation max_crl_entries cross_cluster_revocation "
+        "unified_crl unified_crl_on_existing_paths",
+        ignored="version",
+        defaults={"expiry": "72h", "ocsp_expiry": "12h", "auto_rebuild_grace_period": "12h"}
+        | {"delta_rebuild_interval": "15m", "max_crl_entries": 100_000},
+    ),
+    "config/auto-tidy": Form(
+        "enabled tidy_cert_store tidy_revoked_certs tidy_invalid_certs tidy_revoked_cert_issuer_associations "
+        "tidy_expired_issuers tidy_move_legacy_ca_bundle tidy_acme tidy_revocation_queue tidy_cert_metadata "
+        "tidy_cross_cluster_revoked_certs tidy_cmpv2_nonce_store page_size pause_duration "
+        "maintain_stored_certificate_counts publish_stored_certificate_count_metrics",
+        seconds="interval_duration safety_buffer revoked_safety_buffer issuer_safety_buffer "
+        "acme_account_safety_buffer revocation_queue_safety_buffer min_startup_backoff_duration "
+        "max_startup_backoff_duration",
+        defaults={"interval_duration": 43_200, "safety_buffer": 259_200, "revoked_safety_buffer": 259_200}
+        | {"issuer_safety_buffer": 31_536_000, "acme_account_safety_buffer": 2_592_000, "page_size": 1000}
+        | {"min_startup_backoff_duration": 300, "max_startup_backoff_duration": 900}
+        | {"revocation_queue_safety_buffer": 172_800},
+    ),
+    "config/acme": Form(
+        "enabled allowed_roles allow_role_ext_key_usage default_directory_policy dns_resolver "
+        "challenge_permitted_ip_ranges challenge_excluded_ip_ranges",
+        {"allowed_issuers=": "allowed_issuers", "eab_policy_name": "eab_policy"},  # servers store the "="
+        seconds="max_ttl",
+        defaults={"allowed_issuers": ["*"], "allowed_roles": ["*"], "eab_policy": "not-required"}
+        | {"default_directory_policy": "sign-verbatim", "max_ttl": 7_776_000},
+    ),
+}
+DEFAULT = Form("default default_follows_latest_issuer")
+CEL_ROLE = Form("", {"validation_program": "cel_program"}, ignored="name")
+_ROLE = Form(
+    "allow_localhost allowed_domains_template allow_globs_in_identity_templates allow_bare_domains "
+    "allow_token_displayname allow_subdomains allow_glob_domains allow_wildcard_certificates allow_any_name "
+    "enforce_hostnames allow_ip_sans allowed_ip_sans_cidr server_flag client_flag code_signing_flag "
+    "email_protection_flag use_csr_common_name use_csr_sans serial_number_source key_type key_bits use_pss "
+    "signature_bits country locality province street_address postal_code generate_lease no_store require_cn "
+    "cn_validations allowed_other_sans allowed_serial_numbers allowed_user_ids allowed_uri_sans "
+    "allowed_uri_sans_template policy_identifiers ext_key_usage_oids basic_constraints_valid_for_non_ca "
+    "not_before not_before_bound not_after not_after_bound no_store_metadata",
+    {"ttl_duration": "ttl", "max_ttl_duration": "max_ttl", "issuer": "issuer_ref"}
+    | {"allowed_domains_list": "allowed_domains", "key_usage_list": "key_usage", "ou_list": "ou"}
+    | {"extended_key_usage_list": "ext_key_usage", "organization_list": "organization"},
+    seconds="ttl max_ttl not_before_duration",
+)
+#: The fields of a role that only one product knows, where their default is not empty.
+ROLE_DEFAULTS = {
+    "serial_number_source": "json-csr",
+    "not_before_bound": "permit",
+    "not_after_bound": "permit",
+}
+_ISSUER = Form(
+    "certificate key_id manual_chain usage revocation_signature_algorithm revoked aia_uris version",
+    {"name": "issuer_name", "not_after_behavior": "leaf_not_after_behavior"},
+    ignored="id ca_chain serial_number revocation_time revocation_time_utc last_modified",
+)
+_USAGES = {"crl-signing": 4, "issuing-certificates": 2, "ocsp-signing": 8}
+_BEHAVIORS = {0: "err", 1: "truncate", 2: "permit", 3: "always_enforce_err"}
+#: By the numbers of Go's crypto/x509.
+_ALGORITHMS = {0: "", 16: "Ed25519", 17: "MLDSA44", 18: "MLDSA65", 19: "MLDSA87"} | {
+    first + step: name.format(bits)
+    for first, name in ((4, "SHA{}WithRSA"), (10, "ECDSAWithSHA{}"), (13, "SHA{}WithRSAPSS"))
+    for step, bits in enumerate((256, 384, 512))
+}
+
+
+def role_fields(text: bytes) -> dict[str, Any] | None:
+    """A role. Its oldest forms are unknown: servers convert them when they first read the role."""
+    fields = _ROLE.decode(text)
+    if fields is None or not {"ttl", "generate_lease", "require_cn"} <= fields.keys():
+        return None
+    try:
+        networks = [_network(each) for each in fields.get("allowed_ip_sans_cidr", ())]
+    except (KeyError, TypeError, ValueError):
+        return None
+    return fields | {"allowed_ip_sans_cidr": networks}
+
+
+def _network(stored: Mapping[str, str]) -> str:
+    return f"{stored['IP']}/{int.from_bytes(b64decode(stored['Mask'])).bit_count()}"
+
+
+def issuer_fields(text: bytes) -> dict[str, Any] | None:
+    """An issuer, with its certificate and the id of its key."""
+    if (fields := _ISSUER.decode(text)) is None:
+        return None
+    try:
+        # Issuers from before there was a usage for OCSP have no version, and may sign for it.
+        usage = fields["usage"] | (0 if fields.pop("version", 0) else _USAGES["ocsp-signing"])
+        urls = {**fields.pop("aia_uris", {})}
+        fields |= {
+            "certificate": fields["certificate"].strip(),
+            "issuer_name": fields.get("issuer_name", ""),
+            "key_id": fields["key_id"],
+            "revoked": fields.get("revoked", False),
+            "manual_chain": fields.get("manual_chain", []),
+            "usage": ",".join([*(name for name, bit in _USAGES.items() if usage & bit), "read-only"]),
+            "leaf_not_after_behavior": _name_of(fields, "leaf_not_after_behavior", _BEHAVIORS),
+            "revocation_signature_algorithm": _name_of(fields, "revocation_signature_algorithm", _ALGORITHMS),
+            "enable_aia_url_templating": urls.pop("enable_templating", False),
+        }
+    except (AttributeError, KeyError, TypeError):
+        return None
+    fields |= {name: urls.pop(name, None) or [] for name in _URLS.split()}
+    check_known(urls | {"usage": usage & ~sum(_USAGES.values())}, ())
+    return fields
+
+
+def _name_of(fields: Mapping[str, Any], field: str, names: Mapping[int, str]) -> str:
+    """The API's name for the number in a field."""
+    if (name := names.get(fields.get(field, 0))) is None:
+        raise UnknownFieldsError([field])
+    return name

@@ -1,0 +1,155 @@
+"""ACL policies, from their opened records and from the API (`vault/policy_store.go`).
+
+Tells whether an ACL policy takes anything away from a token (openbao.org/docs/concepts/policies).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, NamedTuple
+
+from bao_backup.core.secrets.fields import check_known, unknown_fields
+from bao_backup.core.secrets.kv import read_data
+
+#: The server stores these policies, but its API neither lists nor changes them.
+INTERNAL_POLICIES = frozenset({"response-wrapping", "control-group"})
+#: What OpenBao keeps beside the rules: the name in the record -> the name in the API.
+_OPTIONS = {
+    "CASRequired": "cas_required",
+    "Expiration": "expiration",
+    "AllowWildcardsInIdentityTemplates": "allow_wildcards_in_identity_templates",
+    "AllowSlashesInIdentityTemplates": "allow_slashes_in_identity_templates",
+}
+#: What a server derives from each write.
+_DERIVED = ("Version", "DataVersion", "Modified", "Templated")
+#: Go's zero time.
+_NEVER = "0001-01-01T00:00:00Z"
+
+#: A comment, a string, a word or a brace. That is enough for both HCL and JSON.
+_TOKEN = re.compile(r'#[^\n]*|//[^\n]*|/\*.*?\*/|"((?:[^"\\]|\\.)*)"|([\w.-]+)|([{}])', re.DOTALL)
+_TEMPLATE = re.compile(r"\{\{.*?\}\}")
+_WILDCARD = re.compile(r"[+*]|$")
+_CAPABILITIES = frozenset(
+    {"create", "read", "update", "patch", "delete", "list", "scan", "sudo", "subscribe", "recover"}
+)
+#: The old syntax, `policy = "write"`.
+_LEVELS = {
+    "read": {"read", "list"},
+    "write": {"create", "read", "update", "delete", "list"},
+    "sudo": {"create", "read", "update", "delete", "list", "sudo"},
+}
+_LIMITS = frozenset(
+    {
+        "deny",
+        "allowed_parameters",
+        "denied_parameters",
+        "required_parameters",
+        "min_wrapping_ttl",
+        "max_wrapping_ttl",
+        "mfa_methods",
+        "control_group",
+        "pagination_limit",
+        "list_scan_response_keys_filter_path",
+    }
+)
+
+
+def read_policy(text: bytes) -> dict[str, Any] | None:
+    """The fields of a policy in a decrypted record, as `policy_fields` gives them. None for other data.
+
+    Unknown fields that are set keep their stored names.
+    """
+    record = read_data(text)
+    if record is None or not isinstance(record.get("Raw"), str):
+        return None
+    known = {"policy": record["Raw"]} | {name: record.get(key) for key, name in _OPTIONS.items()}
+    return policy_fields(known) | unknown_fields(record, ("Raw", *_OPTIONS, *_DERIVED))
+
+
+def check_policy(fields: Mapping[str, Any]) -> None:
+    """Raise UnknownFieldsError if `read_policy` has found an unknown field. It may be a restriction."""
+    check_known(fields, ("policy", *_OPTIONS.values()))
+
+
+def policy_fields(answer: Mapping[str, Any]) -> dict[str, Any]:
+    """The rules of a policy that the API returned, and its options that are set."""
+    options = {
+        name: answer[name] for name in _OPTIONS.values() if answer.get(name) not in (None, False, _NEVER)
+    }
+    return {"policy": answer.get("policy", ""), **options}
+
+
+class Rule(NamedTuple):
+    """One `path` block of a policy."""
+
+    path: str
+    capabilities: frozenset[str]
+    #: Whether it denies, or limits what it allows.
+    limits: bool
+
+
+def parse_rules(policy: str) -> list[Rule]:
+    """The rules of a policy that a server has accepted."""
+    rules = []
+    blocks: list[tuple[str, list[str]]] = [("", [])]
+    for token in _TOKEN.finditer(policy):
+        string, word, brace = token.groups()
+        words = blocks[-1][1]
+        if brace == "{":
+            blocks.append((words[-1] if words else "", []))
+        elif brace and len(blocks) > 1:
+            label, keys = blocks.pop()[0], {word.lower() for word in words}
+            if keys & {"capabilities", "policy"}:
+                levels = (_LEVELS[level] for level in _LEVELS if "policy" in keys and level in keys)
+                granted = _CAPABILITIES.intersection(keys).union(*levels)
+                rules.append(Rule(label.removeprefix("/"), granted, bool(keys & _LIMITS)))
+        elif string is not None or word:
+            words.append(word or string)
+    return rules
+
+
+def restricting(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
+    """The rules that take away something that `others` may allow.
+
+    Only the most specific path counts in a request, so a narrow grant also hides a wide one.
+    """
+    for rule in rules:
+        kept = rule.capabilities.union(*(other.capabilities for other in others if other.path == rule.path))
+        if rule.limits or any(
+            other.capabilities - kept and _hides(rule.path, other.path) for other in others
+        ):
+            yield rule
+
+
+def narrows(rules: Collection[Rule], others: Collection[Rule]) -> bool:
+    """As `restricting`, but a limit counts only on a path that `others` grant."""
+    granted = [_pattern(other.path) for other in others if other.capabilities]
+    return any(_overlap(_pattern(rule.path), path) for rule in restricting(rules, others) for path in granted)
+
+
+def _hides(narrow: str, wide: str) -> bool:
+    return _overlap(_pattern(narrow), _pattern(wide)) and _priority(narrow) > _priority(wide)
+
+
+def _priority(path: str) -> tuple[int, bool, int, int]:
+    wildcard = _WILDCARD.search(path)
+    first = wildcard.start() if wildcard and wildcard.group() else 1 << 20
+    return first, not path.endswith("*"), -path.count("+"), len(path)
+
+
+def _pattern(path: str) -> list[str]:
+    return [
+        "+" if _TEMPLATE.search(segment) and "*" not in segment else segment for segment in path.split("/")
+    ]
+
+
+def _overlap(left: list[str], right: list[str]) -> bool:
+    """Whether some request matches both patterns."""
+    for ours, theirs in zip(left, right, strict=False):
+        if ours.endswith("*") or theirs.endswith("*"):
+            short, long = sorted((_TEMPLATE.split(text)[0].rstrip("*+") for text in (ours, theirs)), key=len)
+            return long.startswith(short)
+        if ours != theirs and "+" not in (ours, theirs):
+            return False
+    return len(left) == len(right)

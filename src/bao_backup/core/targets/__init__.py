@@ -1,0 +1,1 @@
+"""Decides which copies each target should have."""

@@ -1,0 +1,1 @@
+"""The levels of verification, and which backups a scrub reads next."""

@@ -1,0 +1,32 @@
+"""Writes what a command found out about a backup beside it."""
+
+from __future__ import annotations
+
+from bao_backup.core.attestations.statement import AttestationKind, Predicate
+from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.errors.storage import ObjectExistsError, StorageError
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.flows.attestations.statements import attest
+
+UNSIGNED = (
+    "the result is not signed, so it is ignored while trustedKeys is set: "
+    "run the command where the signing key is"
+)
+
+
+def attest_beside(
+    selected: SelectedBackups, key: str, kind: AttestationKind, sha256: str, predicate: Predicate
+) -> list[str]:
+    """Write the statement about the backup `key`. Returns warnings, such as that it may not be written."""
+    if not is_backup_key(key):  # the snapshot of another tool
+        return []
+    signing_key, warnings = selected.signing_key, []
+    try:
+        attest(selected.store, kind, key, sha256, predicate, signing_key)
+    except ObjectExistsError:
+        return []  # the result of the same second exists
+    except StorageError as error:
+        warnings.append(f"the result was not recorded next to the backup: {error.message}")
+    if selected.trusted and signing_key is None:
+        warnings.append(UNSIGNED)
+    return warnings

@@ -1,0 +1,179 @@
+"""The frame of every executor: settings, signals, the deadline, and a result in every case.
+
+The one place where a run's warnings reach the terminal and its result.
+
+Writes a run's result into a file, such as a Job's termination message.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Protocol, Self, TypeVar
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.audit_trail import current_user
+from bao_backup.adapters.system import keep_freed_memory
+from bao_backup.blocking import FILE_SECONDS, within
+from bao_backup.core.errors.base import BaoBackupError, InternalError
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.run.outcome import NOT_CHECKED, Result
+from bao_backup.core.run.result import encode_result, failed
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ownership import open_file
+from bao_backup.ports import Clock, Reporter
+from bao_backup.terminal.output import print_message
+from bao_backup.terminal.warnings import WARNING, collected_warnings, is_collecting
+from bao_backup.wiring import stopped_by_signals
+
+#: Chunks are at most 1 MiB. malloc must keep larger blocks than that.
+KEPT_BLOCK = 8 * 1024 * 1024
+#: Seconds for reading the settings, which name the deadline. A file with 10,000 clusters takes a minute.
+LOAD_SECONDS = 300.0
+
+
+class Settings(Protocol):
+    """The settings of a run."""
+
+    @property
+    def deadline_seconds(self) -> float | None:
+        """How long the run may take. None: no limit."""
+        ...
+
+
+class Outcome(Protocol):
+    """How a run ended."""
+
+    @property
+    def result(self) -> Result:
+        """The result to write."""
+        ...
+
+    def _replace(self, *, result: Result = ...) -> Self:
+        """The same with another result."""
+        ...
+
+
+S = TypeVar("S", bound=Settings)
+O = TypeVar("O", bound=Outcome)  # noqa: E741 - an outcome
+
+
+def run_framed(  # noqa: PLR0913 - most are keywords
+    load: Callable[[], S],
+    run: Callable[[S, RunContext], O],
+    fail: Callable[[BaoBackupError, datetime, datetime], O],
+    *,
+    doing: str,
+    result_file: Path | None,
+    last: bool,
+    clock: Clock,
+    reporter: Reporter,
+    deadline_setting: str = "",
+) -> O:
+    """Load the settings, execute one run, write its result, and return its outcome.
+
+    After a signal, the result is written, too.
+
+    Args:
+        load: reads the settings. Its errors are failures of the run.
+        run: the run. Its deadline starts when the settings are loaded.
+        fail: makes the outcome of a failed run, from the error and the times of its start and end.
+        doing: the action, for error messages: "back up".
+        result_file: where to write the result; None: nowhere.
+        last: the process ends after this run, so it ignores signals once the result is written.
+        clock: the time.
+        reporter: receives the progress.
+        deadline_setting: what sets the deadline, for its hint. By default that of a backup.
+
+    Raises ConfigurationError, before the run starts, if the folder for the result does not exist.
+    Raises InternalError if the result cannot be written.
+    """
+    if result_file is not None:
+        check_folder_of(result_file)
+    started = clock.now()
+    keep_freed_memory(KEPT_BLOCK)
+    with stopped_by_signals(last=last) as cancellation:
+        try:
+            cancellation.limit(LOAD_SECONDS, None)
+            settings = cancellation.wait_for(load, 0)
+            cancellation.raise_if_cancelled()
+            cancellation.limit(settings.deadline_seconds, deadline_setting)
+            outcome = run(settings, RunContext(clock, cancellation, reporter))
+        except BaseException as error:
+            if isinstance(error, KeyboardInterrupt | SystemExit):
+                raise
+            # A library in another language may raise a BaseException. The result must be written anyway.
+            known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
+            outcome = fail(known, started, clock.now())
+        outcome = outcome._replace(result=replace(publish_warnings(outcome.result), by=current_user()))
+        if result_file is not None:
+            leave_result(result_file, outcome.result)
+    return outcome
+
+
+def publish_warnings(result: Result) -> Result:
+    """Print the result's own warnings, and return it with those that were reported on the way, too.
+
+    Without `collecting_warnings`, the result is the caller's to show.
+    """
+    if not is_collecting():
+        return result
+    for warning in result.warnings:
+        if not warning.startswith(NOT_CHECKED):
+            print_message(WARNING + warning)
+    return replace(result, warnings=collected_warnings(result.warnings))
+
+
+@contextmanager
+def failure_left_in(file: Path | None, started: datetime) -> Iterator[None]:
+    """Write an error that is raised inside into `file`, too, as the result of a run that began then."""
+    try:
+        yield
+    except BaoBackupError as error:
+        if file is not None:
+            result = failed(error, started=started, finished=datetime.now(UTC))
+            leave_result(file, replace(result, by=current_user()))
+        raise
+
+
+def check_folder_of(file: Path) -> None:
+    """Raise ConfigurationError if the result's folder is missing. One that hangs fails only the writing."""
+    with suppress(TimeoutError):
+        if not within(FILE_SECONDS, file.parent.is_dir):
+            raise ConfigurationError(f"write the result {file}", "the folder does not exist")
+
+
+def leave_result(file: Path, result: Result) -> None:
+    """Write the result. Raises InternalError, with the result in its hint, if that fails."""
+    try:
+        within(FILE_SECONDS, lambda: write_result(file, result))
+    except OSError as error:
+        why = (error.strerror or "failed").lower()
+        hint = f"the run itself ended with {result.reason}: {result.message}"
+        raise InternalError(f"write the result {file}", why, hint=hint) from error
+
+
+def write_result(file: Path, result: Result) -> None:
+    """Write the result atomically. Devices and a Job's termination log are written in place."""
+    body = encode_result(result)
+    if file.exists() and not file.is_file():
+        file.write_bytes(body)
+        return
+    if file.name == "termination-log":
+        # Kubernetes mounts this file: it can be written, but not replaced.
+        file.write_bytes(body)
+        return
+    temporary = file.with_name(f".{file.name}.{os.getpid()}")
+    try:
+        with open(open_file(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o666), "wb") as out:
+            out.write(body)
+            out.flush()
+            os.fsync(out.fileno())
+        temporary.replace(file)
+    except OSError:
+        temporary.unlink(missing_ok=True)
+        raise

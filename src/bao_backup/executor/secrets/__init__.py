@@ -1,0 +1,1 @@
+"""Executes `secrets restore` and `secrets history`."""

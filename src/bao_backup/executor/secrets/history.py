@@ -1,0 +1,50 @@
+"""Finds the history of a path in a cluster's backups, for the command and for the API."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.errors.storage import ObjectNotFoundError
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.keys.source import KeySource
+from bao_backup.executor.targets.selected import SelectedBackups
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.secrets.history import History, HistoryFlow
+from bao_backup.flows.targets.lookup import Lookup
+from bao_backup.terminal.reporter import ScopedReporter
+
+
+def find_history(  # noqa: PLR0913 - most are named
+    selected: SelectedBackups,
+    selection: Selection,
+    path: str,
+    keys: KeySource,
+    *,
+    values: bool,
+    context: RunContext,
+    prompts: ScopedReporter,
+    warn: Callable[[str], None],
+    lookup: Lookup | None = None,
+) -> History:
+    """The history of a path, which begins with its namespace. `prompts` makes room for questions.
+
+    With a `lookup`, it covers all of the cluster's targets.
+    Raises ObjectNotFoundError if no backup is selected, and as `HistoryFlow.find`.
+    """
+    copies = {found.current.backup.key: found for found in (lookup.each_once(selection) if lookup else ())}
+    listed = [found.current.backup for found in copies.values()] if lookup else selected.backups()
+    every = sorted(listed, key=age_order, reverse=True)
+    backups = selection.of(every)
+    if not backups:
+        doing = f"find backups in {selected.store.location}/{selected.prefix}"
+        why = (
+            f"none of the {count_in_words(len(every), 'backup')} matches the selection"
+            if every
+            else "there are no backups"
+        )
+        raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")
+    unseal = keys.opener(context.cancellation, prompts, ask_again=False)
+    flow = HistoryFlow(selected.store, selected.recorder, selected.trusted, unseal, context, warn, copies)
+    return flow.find(backups, path, values=values)

@@ -1,0 +1,457 @@
+"""`secrets restore`, for the command line and the API: plans the restore of items, mounts and namespaces."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import ExitStack
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+from msgspec.structs import replace
+
+from bao_backup.adapters.openbao.secrets.destinations import find_destination
+from bao_backup.adapters.openbao.secrets.kinds import KINDS
+from bao_backup.adapters.openbao.secrets.kinds.mount_config import setting_of
+from bao_backup.adapters.openbao.secrets.kv import VersionedFolder
+from bao_backup.adapters.openbao.secrets.mounts import (
+    APART,
+    Enabling,
+    Lockout,
+    Tree,
+    entry_at_server,
+    has_namespace,
+    supports_namespaces,
+    type_at_server,
+)
+from bao_backup.adapters.openbao.secrets.policies import PASSWORD_POLICIES, PasswordPolicies
+from bao_backup.adapters.openbao.secrets.session import Session
+from bao_backup.core.barrier.mounts import KV_TYPES, POLICIES, Mount, MountCollector
+from bao_backup.core.documents.auth import ServerAccess
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SecretNotInBackupError, SecretNotWrittenError
+from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.item import Item, Stage
+from bao_backup.core.secrets.kv_plan import EngineConfig
+from bao_backup.core.secrets.location import place_of
+from bao_backup.core.secrets.mount_requests import (
+    LIFETIMES,
+    lockout_item,
+    mount_item,
+    namespace_item,
+    other_tuning,
+)
+from bao_backup.core.secrets.plan import Action, Step
+from bao_backup.core.secrets.roles import AUTH, ROLE_FOLDERS, is_auth, kind_of, names_config
+from bao_backup.core.secrets.stored_items import engine_config
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.secrets.bindings import TieOptions, TiePlanner
+from bao_backup.executor.secrets.branches import (
+    Backup,
+    Branch,
+    OpenEngine,
+    Selection,
+    branch_of_kind,
+    branch_of_password_policies,
+    branch_of_roles,
+    branch_of_setting,
+    load_part,
+)
+from bao_backup.flows.barrier.entries import raise_if_damaged
+from bao_backup.flows.barrier.unseal import Unsealed
+from bao_backup.flows.secrets.bulk_restore import ManyRestore, pause_of
+from bao_backup.flows.secrets.get import locate, read_mounts
+from bao_backup.flows.secrets.items import read_item, read_items, unrestored_warnings
+from bao_backup.flows.secrets.single_restore import OneRestore
+from bao_backup.flows.verify.reader import verify_listed
+from bao_backup.flows.verify.source import SnapshotSource
+from bao_backup.ports.secrets import Destination
+
+
+class ItemRequest(NamedTuple):
+    """What is restored, and where to. The fields are the options of `secrets restore`."""
+
+    path: str
+    recursive: bool = False
+    overwrite: bool = False
+    into: str = ""
+    #: 0 is the current one.
+    version: int = 0
+    #: With a slash at its end. Empty for the root.
+    namespace: str = ""
+    enable: bool = False
+    allow_lost_restrictions: bool = False
+
+
+@dataclass(frozen=True)
+class RestorePlan:
+    """What a restore of secrets or policies does. It holds no value."""
+
+    #: How many steps have each action.
+    counts: Mapping[Action, int]
+    #: Sorted by path. They need not fit into memory, and can be iterated many times.
+    steps: Iterable[Step] = field(repr=False)
+    #: What holds for the whole restore, such as what does not come back.
+    warnings: tuple[str, ...] = ()
+
+
+def plan_of(restore: OneRestore | ManyRestore) -> RestorePlan:
+    """The plan of a restore, as the API returns it."""
+    return RestorePlan(restore.counts, restore.steps, (*restore.earlier_warnings, *restore.warnings))
+
+
+class ItemRestore:
+    """One request to one running cluster. Close it after the writes.
+
+    Making it finds the leader, so that a wrong address fails before anybody types a key. Raises
+    ConfigurationError, and as `Session`.
+    """
+
+    def __init__(self, request: ItemRequest, access: ServerAccess) -> None:
+        if request.recursive and request.version:
+            why = "--version applies to one secret, but --recursive restores the current versions"
+            raise ConfigurationError(f"restore {request.path}", why, hint="remove one of the two options")
+        if request.enable and request.into:
+            why = "--enable only restores to the backup's own paths"
+            raise ConfigurationError(
+                f"restore {request.path}", why, hint="enable the --into mount yourself, and remove --enable"
+            )
+        self._request = request
+        self._session = Session(access)
+        #: The leader's.
+        self.address = self._session.address
+
+    def close(self) -> None:
+        """Close the connections."""
+        self._session.close()
+
+    def plan(
+        self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
+    ) -> OneRestore | ManyRestore:
+        """Compare the backup with the server, and write nothing. `binary`: the server that reads roles.
+
+        Raises ConfigurationError, SecretNotInBackupError, SecretNotWrittenError, and as `serve_backup`.
+        """
+        warnings: list[str] = []
+
+        def warn_once(message: str) -> None:
+            if (text := message.removeprefix("warning: ")) not in warnings:
+                warnings.append(text)
+                warn(message)
+
+        restore = self._plan(source, unsealed, binary, warn_once)
+        restore.earlier_warnings = warnings
+        return restore
+
+    def _plan(
+        self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
+    ) -> OneRestore | ManyRestore:
+        request, keyrings = self._request, unsealed.keyrings
+        self._session.set_pause(pause_of(source.context))
+        with ExitStack() as stack:
+            backup = Backup(source, unsealed, binary, stack, warn)
+            planner = _Planner(self._session, backup, request)
+            try:
+                mount, name = locate(source, keyrings, request.namespace, request.path, warn)
+            except SecretNotInBackupError:
+                path = f"{request.namespace}{request.path.strip('/')}".removesuffix("/") + "/"
+                # Only a slash names the root: an empty path may be a variable that is not set.
+                top = "" if path == "/" and request.path else path
+                if top not in planner.mounts.namespaces:
+                    raise
+                branch = planner.namespace(top)
+            else:
+                if _has_secrets(mount) and not (request.recursive or request.enable):
+                    place = place_of(
+                        mount, name, recursive=False, into=request.into, namespace=request.namespace
+                    )
+                    secret, item = read_item(source, keyrings, mount, name, request.version, place.name)
+                    destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
+                    return OneRestore(destination, secret, item)
+                branch = planner.enabled(mount, name) if request.enable else planner.existing(mount, name)
+                path = mount.full_path + name
+            restore = ManyRestore(branch.destination, keyrings.aes, source.context)
+            restore.path, restore.incomplete = restore.path or path, planner.incomplete
+            # As for a secret, naming one role asks for it, whatever the server has.
+            overwrite = request.overwrite or not request.recursive
+            # That does not hold for the configuration that --enable brings along.
+            only = path if request.enable and not request.overwrite else ""
+            restore.plan(
+                branch.items,
+                overwrite=overwrite,
+                whole_folder=request.recursive,
+                only=only,
+                force=request.overwrite,
+                temporary=backup.temporary,
+            )
+            # Also if no role is left to withhold: the server has them all, or the method has users instead.
+            restore.unsafe = restore.unsafe or planner.unrestricted
+        return restore
+
+
+class _Planner:
+    """Gathers the items of one request.
+
+    Attributes:
+        incomplete: why the backup may lack some, if that is known.
+    """
+
+    def __init__(self, session: Session, backup: Backup, request: ItemRequest) -> None:
+        self._session, self._backup, self._request = session, backup, request
+        self._gaps = Gaps()
+        self._mounts: MountCollector | None = None
+        #: The items of several mounts, by whole paths, and their destinations.
+        self._items: list[Iterable[Item]] = []
+        self._folders: dict[str, Destination] = {}
+        options = TieOptions(request.enable, request.overwrite, request.allow_lost_restrictions)
+        self._ties = TiePlanner(session, backup, lambda: self.mounts, options)
+        self.incomplete = ""
+
+    @property
+    def mounts(self) -> MountCollector:
+        """All mounts and namespaces of the backup."""
+        if self._mounts is None:
+            source, keyrings = self._backup.source, self._backup.unsealed.keyrings
+            self._mounts = read_mounts(source, keyrings, everywhere=True, gaps=self._gaps)
+            raise_if_damaged(source, self._gaps)
+        return self._mounts
+
+    @property
+    def unrestricted(self) -> str:
+        """As of `TiePlanner`."""
+        return self._ties.unrestricted
+
+    def branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
+        """What is below a path of a mount."""
+        request, stored = self._request, OpenEngine(self._backup, mount)
+        doing, enable = f"restore {mount.full_path}{name}", request.enable or may_be_empty
+        selection = Selection(name, request.recursive, request.into, request.namespace, enable)
+        if mount.tainted and request.recursive:
+            self.incomplete = (
+                f"the backup may lack part of {mount.full_path}: the mount was being removed or moved"
+            )
+            self._backup.warn(f"warning: {self.incomplete}")
+        if _has_secrets(mount):
+            return self._secrets(stored, selection)
+        if request.version:
+            raise ConfigurationError(
+                doing, "only KV secrets have versions", hint="use an older backup instead"
+            )
+        if names_config(mount, name):
+            return branch_of_setting(self._session, stored, selection)
+        if mount.type == "system" and f"{mount.path}{name}/".startswith(PASSWORD_POLICIES):
+            return branch_of_password_policies(self._session, stored, selection)
+        if is_auth(mount):
+            return self._ties.guard_roles(mount, selection, branch_of_roles(self._session, stored, selection))
+        if mount.type not in KINDS:
+            why = (
+                f"the engine at {mount.path} is of type {mount.type}; only kv, {', '.join(KINDS)} can be "
+                "restored"
+            )
+            policies = f"policies are under {POLICIES}; " if mount.type == "system" else ""
+            raise ConfigurationError(
+                doing, why, hint=f"{policies}bao-backup browse can read anything that the API returns"
+            )
+        verify_listed(self._backup.source)
+        return branch_of_kind(self._session, stored, KINDS[mount.type], selection)
+
+    def existing(self, mount: Mount, name: str) -> Branch:
+        """As `branch`, after what ties logins to a mount that somebody has enabled again."""
+        items, destination = self.branch(mount, name)
+        if not (name or self._request.into or is_auth(mount) or mount.is_policies):
+            self._ties.add_engine(mount)
+        if not self._ties.folders:
+            return Branch(items, destination)
+        folder = destination.path("")
+        self._folders[folder] = destination
+        self._items.append(_below(folder, items, folder))
+        return self._tree()
+
+    def enabled(self, mount: Mount, name: str) -> Branch:
+        """As `branch`, after the namespaces and the mount that the server lacks."""
+        for path in sorted(
+            each for each in self.mounts.namespaces if each and mount.namespace.startswith(each)
+        ):
+            self._add_namespace(path, path)
+            if self._session.is_absent(path):
+                self._ties.add_quotas(path)
+        self._add_mount(mount, name, alone=True)
+        return self._tree()
+
+    def namespace(self, top: str) -> Branch:
+        """All that is in a namespace and in those below it. The root's path is empty."""
+        if not self._request.recursive or self._request.into:
+            why = "the path is a namespace, which can only be restored as a whole and to its own path"
+            raise ConfigurationError(f"restore {top or '/'}", why, hint="use --recursive, without --into")
+        mounts, skipped = self.mounts, list[str]()
+        if self._gaps.unknown or self._gaps.wrapped:
+            self.incomplete = f"the backup may have more mounts: {self._gaps.warnings[-1]}"
+        for path in sorted(mounts.namespaces):
+            related = path and (top.startswith(path) or path.startswith(top))
+            if related and not path.startswith(tuple(skipped)) and not self._add_namespace(path, top):
+                skipped.append(path)
+        for path in mounts.namespaces:
+            if path and path.startswith(top) and not path.startswith(tuple(skipped)):
+                self._ties.add_quotas(path)
+        self._ties.restores_policies = True
+        for mount in (*mounts.policy_mounts, *mounts.mounts, *mounts.auth_mounts):
+            selected = mount.namespace.startswith(top) and not mount.namespace.startswith(tuple(skipped))
+            if selected and mount.type == "system":
+                self._add_password_policies(mount)
+            elif selected and not _is_own(mount):
+                self._add_mount(mount, "", alone=False)
+        for warning in unrestored_warnings(self._backup.source, self._backup.unsealed.keyrings, mounts, top):
+            self._backup.warn(warning)
+        return self._tree()
+
+    def _add_namespace(self, path: str, top: str) -> bool:
+        """Returns whether it can be filled. If not, and `top` is in it, raises SecretNotWrittenError."""
+        item = namespace_item(path, self.mounts.metadata[path])
+        if path in self._gaps.closed:
+            why, hint = (
+                "the namespace is sealed, and its keys were not provided",
+                f"pass --namespace-keys {path[:-1]}=FILE",
+            )
+        elif not supports_namespaces(self._session, item):
+            why, hint = "this server does not support namespaces", "restore each of its mounts with --into"
+        elif self._namespace_exists(item, above=path != top and top.startswith(path)):
+            return True
+        elif path in self._backup.unsealed.namespaces:
+            why, hint = (
+                "the namespace had its own seal, and is missing on the server",
+                "create it with a seal, and unseal it",
+            )
+        elif self._request.enable:
+            self._add(item, Enabling(self._session, item))
+            return True
+        else:
+            why, hint = (
+                "the server has no such namespace",
+                "if it was deleted by accident, use --enable to recreate it",
+            )
+        if top.startswith(path):
+            raise SecretNotWrittenError(f"restore {path}", why, hint=hint)
+        self._leave_out(path, f"{why}; {hint}")
+        return False
+
+    def _namespace_exists(self, item: Item, *, above: bool) -> bool:
+        """A token of a namespace may not ask the parent, but then that namespace exists."""
+        try:
+            return has_namespace(self._session, item)
+        except SecretNotWrittenError:
+            if above or self._session.read(f"{item.guards}sys/mounts", optional=True):
+                return True
+            raise
+
+    def _add_mount(self, mount: Mount, name: str, *, alone: bool) -> None:
+        session, enable, stored = self._session, self._request.enable, OpenEngine(self._backup, mount)
+        if not (mount.is_policies or _is_own(mount)) and not self._enable(mount, alone=alone):
+            return
+        known = _has_secrets(mount) or (
+            kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
+        )
+        if not (is_auth(mount) or mount.is_policies or _is_own(mount)):
+            self._ties.add_engine(mount)
+        if not (known or name or _is_own(mount)) and self._request.recursive:
+            if is_auth(mount):
+                self._ties.add_method(mount)
+            if count := sum(1 for _ in stored.names()):
+                why = f"the contents of a {mount.type} mount cannot be restored"
+                self._leave_out(
+                    mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up again by hand"
+                )
+            return
+        if enable and not names_config(mount, name) and (setting := setting_of(session, mount)):
+            self._folders[mount.full_path + APART + setting.prefix] = setting
+            self._items.append(_below(mount.full_path + APART, load_part(stored, setting), mount.full_path))
+        items, destination = self.branch(mount, name, may_be_empty=True)
+        self._folders[destination.path("")] = destination
+        if mount.is_policies:  # a policy may deny what a login's other policies allow
+            blocks = partial(self._ties.applies_by_identity, mount.namespace)
+            items = (replace(item, stage=Stage.RESTRICTION, blocks=blocks(item.name)) for item in items)
+        guards = mount.namespace + AUTH if mount.is_policies else mount.full_path
+        self._items.append(_below(destination.path(""), items, guards))
+
+    def _add_password_policies(self, system: Mount) -> None:
+        policies = PasswordPolicies(self._session, system.namespace)
+        items = load_part(OpenEngine(self._backup, system), policies)
+        if found := [*_below(system.namespace, items, policies.path(""))]:
+            self._backup.password_policies.update(item.name for item in found)
+            self._folders[policies.path("")] = policies
+            self._items.append(found)
+
+    def _enable(self, mount: Mount, *, alone: bool) -> bool:
+        """Plan to enable a mount if it is missing. Returns whether it can be filled."""
+        session, found = self._session, type_at_server(self._session, mount)
+        if found and kind_of(found) != kind_of(mount.type) and not (mount.is_kv and found in KV_TYPES):
+            why = f"the server has a mount of type {found} at this path, not {mount.type}"
+            if alone:
+                raise SecretNotWrittenError(
+                    f"restore {mount.full_path}", why, hint="move that mount, or use --into"
+                )
+            self._leave_out(mount.full_path, why)
+            return False
+        if not (found or self._request.enable):
+            self._leave_out(mount.full_path, "not enabled on the server; use --enable to enable it")
+            return False
+        entry = self.mounts.settings_of(mount)
+        if not found:
+            item = mount_item(mount, entry)
+            self._add(item, Enabling(session, item, mount))
+        elif self._request.enable:
+            self._warn_of_tuning(mount, mount_item(mount, entry))
+        if self._request.enable and (lockout := lockout_item(mount, entry)):
+            self._add(lockout, Lockout(session, "", lockout.name))
+        return True
+
+    def _secrets(self, stored: OpenEngine, selection: Selection) -> Branch:
+        request, mount, name, backup = self._request, stored.mount, selection.name, self._backup
+        source, keyrings = backup.source, backup.unsealed.keyrings
+        place = place_of(
+            mount, name, recursive=request.recursive, into=request.into, namespace=request.namespace
+        )
+        destination = find_destination(self._session, place, backup.warn, overwrite=request.overwrite)
+        if isinstance(destination, VersionedFolder) and self._session.is_absent(place.path):
+            config = engine_config(stored.record("config") or b"")
+            destination.config = msgspec.convert(config, EngineConfig) if config else None
+        if request.recursive:
+            return Branch(
+                read_items(source, keyrings, mount, name, backup.warn, enable=selection.enable), destination
+            )
+        return Branch([read_item(source, keyrings, mount, name, request.version, place.name)[1]], destination)
+
+    def _warn_of_tuning(self, mount: Mount, item: Item) -> None:
+        """The branches of other mounts than KV name the lifetimes, also without --enable."""
+        changed = other_tuning(item.data, entry_at_server(self._session, mount))
+        if names := [name for name in changed if mount.is_kv or name not in LIFETIMES]:
+            self._backup.warn(
+                f"warning: {mount.full_path} differs from the backup in {', '.join(names)}; a restore never "
+                "tunes an existing mount"
+            )
+
+    def _add(self, item: Item, destination: Destination) -> None:
+        self._items.append([item])
+        self._folders[item.name] = destination
+
+    def _leave_out(self, path: str, why: str) -> None:
+        self._items.append([Item(path, absent=why, left_out=True)])
+
+    def _tree(self) -> Branch:
+        tree = Tree(self._session, "", self._folders | self._ties.folders)
+        return Branch(chain(*self._items, self._ties.items()), tree)
+
+
+def _has_secrets(mount: Mount) -> bool:
+    return mount.is_kv or mount.is_policies
+
+
+def _is_own(mount: Mount) -> bool:
+    """Whether the server enables it itself."""
+    return mount.is_built_in or mount.type == "token"
+
+
+def _below(folder: str, items: Iterable[Item], guards: str) -> Iterator[Item]:
+    return (replace(item, name=folder + item.name, guards=guards) for item in items)

@@ -1,0 +1,1 @@
+"""Opens the targets of a run, and chooses among them."""

@@ -1,0 +1,204 @@
+"""Copies backups from one target into another. A copy task has a route for each source."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
+from itertools import chain
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import plain_key
+from bao_backup.core.catalog.selection import newest_good
+from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InterruptedRunError
+from bao_backup.core.errors.storage import CopiesMissingError, ObjectArchivedError
+from bao_backup.core.targets.copies import missing_copies, to_decrypt
+from bao_backup.core.text import count_in_words
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
+from bao_backup.executor.tasks.verdicts import collect_verdicts
+from bao_backup.flows.retention.copy_continuity import Arrivals
+from bao_backup.flows.retention.release import pass_on_acceptances, pass_on_releases
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.targets.copy import CopyFlow, missing_statements
+from bao_backup.flows.targets.recipients import recipient_warnings
+from bao_backup.flows.transfer.pipeline import limited
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
+
+
+class Role(Enum):
+    """What the source of a route is. That limits what it may change in the destination."""
+
+    #: Everything follows it, also `accept` and `unpin`.
+    PRIMARY = auto()
+    #: A person has named it as the source. It ends no hold.
+    SECONDARY = auto()
+    #: It only adds the backups that it took itself.
+    FALLBACK = auto()
+
+
+@dataclass(frozen=True)
+class Route:
+    """A source, a destination, and what each of them holds, newest first."""
+
+    source: SelectedBackups
+    role: Role
+    destination: OpenTarget
+    backups: Sequence[StoredBackup]
+    #: Those of `backups` that the destination should have.
+    wanted: Sequence[StoredBackup]
+    copies: Sequence[StoredBackup]
+    #: Whether a person copies from a secondary target into the primary one.
+    repairs_primary: bool = False
+
+    @property
+    def decrypted(self) -> frozenset[str]:
+        """The keys of the encrypted backups that the destination gets as plain ones."""
+        if self.destination.target.recipients or self.role is Role.FALLBACK:
+            return frozenset()
+        return to_decrypt(self.missing, self.copies, repairs_primary=self.repairs_primary)
+
+    @property
+    def missing(self) -> tuple[StoredBackup, ...]:
+        """The wanted backups that have no good copy."""
+        return missing_copies(self.wanted, self.copies)
+
+
+@dataclass(frozen=True)
+class RouteOutcome:
+    """What one route did."""
+
+    verdicts: list[VerifiedBackup]
+    #: Why it ended before all were copied.
+    error: BaoBackupError | None
+    warnings: tuple[str, ...]
+    #: How many of the wanted backups have no copy because they are not good.
+    left_out: int
+    #: How many were not copied completely, because they are in an archive tier.
+    archived: int
+    #: How many of `left_out` are damaged or lost.
+    broken: int
+
+
+def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
+    """Copy what the destination lacks. There, a copy that lost more than `percent` of a mount is marked.
+
+    A `routine` copy does not repeat that a new recipient cannot open earlier copies: that lasts for months.
+    """
+    source, destination, target = route.source, route.destination, route.destination.target
+    there = {plain_key(copy.key) for copy in route.copies if copy.good}
+    left_out = [backup for backup in route.wanted if not backup.good and plain_key(backup.key) not in there]
+    # An object without a receipt never was a backup, and may stay for ever.
+    broken = sum(backup.damaged or backup.lost for backup in left_out)
+    warnings = (
+        [f"skipped: {count_in_words(broken, 'damaged or lost backup')} (see bao-backup list)"]
+        if broken
+        else []
+    )
+    if len(left_out) > broken:
+        context.reporter.report(describe_left_out(len(left_out)))
+    authority = None if route.role is Role.FALLBACK else source.store
+    flow = CopyFlow(
+        source.store,
+        destination.store,
+        context._replace(identities=source.identities),
+        source.trusted,
+        limited(target.max_bytes_per_second or 0, target.part_size, context.clock, context.cancellation.wait),
+        source.recorder,
+        target.recipients,
+        Arrivals(
+            destination.store,
+            source.prefix,
+            route.copies,
+            percent,
+            source.trusted,
+            context.reporter,
+            authority,
+        ),
+        decrypted=route.decrypted,
+    )
+    missing = route.missing
+    if missing:
+        flow.sweep(source.prefix)
+    verdicts, interrupted = collect_verdicts(_verdicts(flow, route))
+    if interrupted is None and route.role is Role.PRIMARY:
+        warnings += _pass_on_releases(route, percent, context)
+    copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
+    earlier = () if routine and target.recipients else route.copies
+    warnings += recipient_warnings(
+        destination.store, target.recipients, route.wanted, earlier, copied, context
+    )
+    warnings += _describe_broken_twins(route, copied)
+    done = {verified.key for verified in verdicts}
+    error = _explained(interrupted, destination, sum(backup.key not in done for backup in missing))
+    # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
+    newest = {backup.key for backup in newest_good(route.wanted) if plain_key(backup.key) not in there}
+    archived = {
+        verified.key for verified in verdicts if verified.reason == ObjectArchivedError.reason
+    } - newest
+    if archived:
+        count = count_in_words(len(archived), "archived backup")
+        warnings.append(
+            f"skipped: {count}, such as {max(archived)}; bao-backup verify KEY prints how to thaw one"
+        )
+    verdicts = [verified for verified in verdicts if verified.key not in archived]
+    return RouteOutcome(verdicts, error, tuple(warnings), len(left_out), len(archived), broken)
+
+
+def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
+    """The cluster's backups in a target, newest first. Raises StorageError."""
+    return catalogue(target.store.list(prefix), prefix)
+
+
+def describe_left_out(count: int) -> str:
+    """That so many backups are not copied."""
+    return f"skipped: {count_in_words(count, 'unusable backup')} (see bao-backup list)"
+
+
+def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]:
+    """A target with recipients gets no plaintext, so its broken plain backups stay beside the new copies."""
+    replaced = set(map(plain_key, copied)) if route.destination.target.recipients else set()
+    for broken in route.copies:
+        if broken.key in replaced and (broken.damaged or broken.lost):
+            name = broken.key.rpartition("/")[2]
+            yield (
+                f"{route.destination.location} received an encrypted copy of {name}, but still "
+                f"has the damaged unencrypted one; remove it from that target with bao-backup discard {name}"
+            )
+
+
+def _verdicts(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
+    if route.role is Role.FALLBACK:
+        return flow.copy_all(route.missing)
+    return chain(
+        flow.changed(route.wanted, route.copies),
+        flow.copy_all(route.missing),
+        # A pin reaches its copy however old the backup is.
+        flow.copy_statements(missing_statements(route.backups, route.copies), route.copies),
+        flow.copy_damage(route.backups, route.copies),
+    )
+
+
+def _pass_on_releases(route: Route, percent: int, context: RunContext) -> list[str]:
+    """Repeat `accept` and `unpin` in the destination. Returns warnings."""
+    source, store = route.source, route.destination.store
+    warnings = list(pass_on_releases(source.store, store, route.copies, source.trusted, context))
+    if any(copy.marked for copy in route.copies):
+        # Those that are left are the destination's own, or still stand in the source.
+        standing = {plain_key(backup.key) for backup in route.backups if backup.marked}
+        copies = list_backups(route.destination, source.prefix)
+        own = [copy for copy in copies if copy.marked and plain_key(copy.key) not in standing]
+        warnings += pass_on_acceptances(
+            source.store, store, source.prefix, own, percent, source.trusted, context
+        )
+    return list(dict.fromkeys(warnings))
+
+
+def _explained(
+    interrupted: InterruptedRunError | None, destination: OpenTarget, left: int
+) -> BaoBackupError | None:
+    """A run that has no more time fails because of what is missing, and not as one that a person ended."""
+    if not isinstance(interrupted, DeadlineError) or left <= 0:
+        return interrupted
+    why = f"{interrupted.why}, with {count_in_words(left, 'backup')} left to copy"
+    return CopiesMissingError(f"copy to {destination.location}", why)

@@ -1,0 +1,15 @@
+"""Resolves a target that a URL names as the destination of a cluster's backups."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from bao_backup.core.documents.backup import BackupSpec
+from bao_backup.core.documents.recipients import with_recipients
+from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
+
+
+def destination_of(origin: SelectedBackups, into: OpenTarget, spec: BackupSpec | None = None) -> OpenTarget:
+    """The target `into`, with the recipients of what is written there. `spec` is the whole document's."""
+    described = [spec.at(name).target for name in spec.target_names] if spec else []
+    return replace(into, target=with_recipients(into.target, origin.target.target, described))

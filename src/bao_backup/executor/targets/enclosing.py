@@ -1,0 +1,134 @@
+"""Finds the target around a printed location: a cluster's folder is PREFIX/NAMESPACE/NAME, not a target."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup.blocking import within
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import is_object_name, receipt_key
+from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, decode_receipt
+from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.executor.targets.selected import OpenTarget
+from bao_backup.flows.catalog.find import backups_by_folder
+from bao_backup.flows.storage.read import DECODING, read_small
+
+#: How long a folder is probed, in seconds. The work that follows reports a store that does not respond.
+PROBE_SECONDS = 10.0
+#: How many receipts are tried to learn the path prefix of a folder on a disk.
+_MAX_RECEIPTS = 3
+
+
+class EnclosingTarget(NamedTuple):
+    """The target that a cluster's or a namespace's folder belongs to."""
+
+    target: Target
+    #: NAMESPACE/NAME of each cluster in the folder.
+    clusters: tuple[str, ...]
+    #: Whether the folder is that of one cluster, and not of a namespace.
+    is_cluster: bool
+    #: Whether receipts or keys confirm it. On a disk, loose snapshots may lie in any folder.
+    confirmed: bool
+    #: Whether the folder is in use as a target, too: an earlier run wrote NAMESPACE/NAME into it.
+    has_nested: bool
+
+    @property
+    def url(self) -> str:
+        """The URL for --target."""
+        return format_target_url(self.target)
+
+
+def location_url(target: Target, folder: str) -> str:
+    """The URL of a folder in the target's store, with the options that reach it. It works as --target."""
+    if target.provider.facts.remote:
+        return format_target_url(replace(target, path_prefix=folder))
+    path = f"{target.path.rstrip('/')}/{folder}".removesuffix("/") or "/"
+    return format_target_url(replace(target, path=path, path_prefix="", require_mount=False))
+
+
+def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
+    """The target one or two levels above, if the backups in `opened` lie too high for a target. One LIST."""
+    own = opened.path_prefix
+    if opened.target.provider.facts.remote and not own:
+        return None
+    folders = backups_by_folder(opened.store, own)
+    depths = {folder: _depth(folder) - _depth(own) for folder in folders}
+    is_cluster = own in folders
+    high = [own] if is_cluster else sorted(folder for folder, depth in depths.items() if depth == 1)
+    named = {folder: cluster for folder in high if (cluster := _cluster_of(opened.target, folder))}
+    if not named:
+        return None
+    first = next(iter(named))
+    written = target_as_written(opened, first, folders[first])
+    return EnclosingTarget(
+        written or _split(opened.target, first, named[first]),
+        tuple(named.values()),
+        is_cluster,
+        confirmed=written is not None,
+        has_nested=2 in depths.values(),
+    )
+
+
+def refuse_cluster_folder(opened: OpenTarget) -> None:
+    """Raise ConfigurationError if a backup would start to nest folders inside a cluster's folder."""
+    with suppress(TimeoutError):  # the backup itself reports a store that does not respond
+        found = within(PROBE_SECONDS, lambda: find_enclosing(opened))
+        if found and found.is_cluster and found.confirmed and not found.has_nested:
+            why = f"this is the folder of the cluster {found.clusters[0]}, not a target"
+            raise ConfigurationError(
+                f"back up into {opened.location}", why, hint=f"open the target {found.url}"
+            )
+
+
+def target_as_written(opened: OpenTarget, folder: str, backups: Sequence[StoredBackup]) -> Target | None:
+    """The target in which the backups of this folder have their keys. None if nothing tells.
+
+    On a disk, only a receipt tells where the target's path ends and its path prefix begins.
+    """
+    target, cluster = opened.target, _cluster_of(opened.target, folder)
+    if target.provider.facts.remote:
+        return _split(target, folder, cluster)
+    for backup in islice((backup for backup in backups if backup.proven), _MAX_RECEIPTS):
+        with suppress(StorageError, VerificationError):
+            body = read_small(opened.store, receipt_key(backup.key), MAXIMUM_RECEIPT_SIZE)
+            with DECODING:
+                receipt = decode_receipt(body, f"{cluster}/{backup.key.rpartition('/')[2]}")
+            prefix = receipt.as_written().key.rpartition("/")[0]
+            in_place = _full_path(target, folder).endswith(f"/{prefix}")
+            return _split(target, folder, prefix if in_place else cluster)
+    return None
+
+
+def _split(target: Target, folder: str, prefix: str) -> Target:
+    """The target in which `folder` is a cluster's. On a disk, `prefix` is the part that belongs to keys."""
+    if target.provider.facts.remote:
+        return replace(target, path_prefix=_above_cluster(folder))
+    path = _full_path(target, folder).removesuffix(f"/{prefix}")
+    return replace(target, path=path or "/", path_prefix=_above_cluster(prefix))
+
+
+def _cluster_of(target: Target, folder: str) -> str:
+    """NAMESPACE/NAME: the last two parts of the folder. Empty if they cannot be that."""
+    names = _full_path(target, folder).split("/")[-2:]
+    return "/".join(names) if len(names) == 2 and all(map(is_object_name, names)) else ""
+
+
+def _full_path(target: Target, folder: str) -> str:
+    return folder if target.provider.facts.remote else f"{target.path.rstrip('/')}/{folder}".removesuffix("/")
+
+
+def _above_cluster(prefix: str) -> str:
+    return "/".join(prefix.split("/")[:-2])
+
+
+def _depth(folder: str) -> int:
+    return folder.count("/") + 1 if folder else 0

@@ -1,0 +1,208 @@
+"""Executes `backup`. From cron, the first target that works takes it, and the others get copies."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Set as AbstractSet
+from dataclasses import dataclass, field
+from datetime import datetime
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from bao_backup.adapters.system import SystemClock
+from bao_backup.core.catalog.selection import Selection
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.errors.base import BaoBackupError, DeadlineError, InternalError, InterruptedRunError
+from bao_backup.core.run.outcome import Result, TargetFailure
+from bao_backup.core.run.result import failed, may_blame_target
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
+from bao_backup.executor.runner import run_framed
+from bao_backup.flows.backup.run import RetryPolicy
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.fail_fast import open_impatiently
+from bao_backup.ports import Reporter, Store
+from bao_backup.wiring import store_of, trusted_keys_of
+
+if TYPE_CHECKING:  # a manager's run reads no document
+    from bao_backup.core.resolve.local import CopyRun, SlotRuns
+    from bao_backup.core.restore.settings import BackupLocation
+
+
+@dataclass(frozen=True)
+class TargetLog:
+    """What a backup from cron did in each target, for its notifications."""
+
+    #: Reads the targets whose last copy failed. They do not wait for their schedule.
+    failed_before: Callable[[], Collection[str]]
+    #: All targets of the document.
+    names: list[str] = field(default_factory=list)
+    #: The result of the attempt or the copy, for each target that was tried.
+    results: dict[str, Result] = field(default_factory=dict)
+
+
+def run_backups(
+    load: Callable[[], RunSettings | SlotRuns],
+    *,
+    environment: Mapping[str, str],
+    result_file: Path | None,
+    reporter: Reporter,
+    retry: RetryPolicy | None,
+    targets: TargetLog,
+) -> RunOutcome:
+    """As `run_backup`, as this process's last work. A manager starts each attempt and each copy itself."""
+
+    def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
+        def attempt(settings: RunSettings) -> RunOutcome:
+            return execute_backup(settings, context, environment, Ports(store=_open_store), retry)
+
+        return (
+            attempt(loaded)
+            if isinstance(loaded, RunSettings)
+            else _everywhere(loaded, attempt, context, environment, targets)
+        )
+
+    return run_framed(
+        load,
+        run,
+        lambda error, started, finished: RunOutcome(failed(error, started=started, finished=finished), error),
+        doing="take a backup",
+        result_file=result_file,
+        last=True,
+        clock=SystemClock(),
+        reporter=reporter,
+    )
+
+
+def _open_store(settings: RunSettings, environment: Mapping[str, str]) -> Store:
+    opening = partial(store_of, settings, environment)
+    return open_impatiently(opening, settings.target) if settings.has_fallback else opening()
+
+
+def _everywhere(
+    runs: SlotRuns,
+    attempt: Callable[[RunSettings], RunOutcome],
+    context: RunContext,
+    environment: Mapping[str, str],
+    targets: TargetLog,
+) -> RunOutcome:
+    """Each attempt and copy has its own deadline. Once a target has the backup, failures are warnings."""
+    targets.names.extend({**runs.backups, **runs.copies})
+    tried: dict[str, RunOutcome] = {}
+    for name, settings in runs.backups.items():
+        context.cancellation.limit(settings.deadline_seconds)
+        result, error = tried[name] = attempt(settings)
+        targets.results[name] = result
+        if not may_blame_target(result):
+            break
+    failures = [_failure(target, each.result) for target, each in tried.items() if each.error]
+    if error is not None:
+        first = tried[PRIMARY]
+        too = (f"the target {each.name} also failed: {each.message}" for each in failures[1:])
+        return first._replace(result=replace(first.result, warnings=(*too, *first.result.warnings)))
+    warnings = [
+        f"the target {each.name} failed, so the backup went to {name}: {each.message}" for each in failures
+    ]
+    result = replace(result, target="" if name == PRIMARY else name)
+    dead = {failure.name for failure in failures}
+    for target, copied in _copy_all(_with_repeats(runs, targets), name, dead, context, environment):
+        targets.results[target] = copied
+        if not copied.succeeded:
+            failures.append(_failure(target, copied))
+            warnings.append(f"the copy to the target {target} failed: {failures[-1].message}")
+        warnings += (f"the copy to the target {target}: {warning}" for warning in copied.warnings)
+        result = replace(
+            result,
+            shrunk=result.shrunk or copied.shrunk,
+            loss=result.loss or copied.loss,
+            forked=result.forked or copied.forked,
+        )
+    return RunOutcome(
+        replace(result, failed_targets=tuple(failures), warnings=(*warnings, *result.warnings)), None
+    )
+
+
+def _with_repeats(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
+    """The runs, with each failed copy due now: only a copy shows that its target is repaired."""
+    repeated = targets.failed_before() if any(run.schedule for run in runs.copies.values()) else ()
+    copies = {
+        name: run._replace(schedule=None) if name in repeated else run for name, run in runs.copies.items()
+    }
+    return runs._replace(copies=copies)
+
+
+def _copy_all(
+    runs: SlotRuns, source: str, dead: AbstractSet[str], context: RunContext, environment: Mapping[str, str]
+) -> Iterator[tuple[str, Result]]:
+    """Copy from the target `source`, which has the new backup, to all others that have not failed."""
+    dead = set(dead)
+    # Fallbacks first: they hand their own backups to the primary target, and a dead one is asked only once.
+    for name in sorted(runs.copies, key=lambda name: name not in runs.fallbacks):
+        if name == source or name in dead:
+            continue
+        run = runs.copies[name]
+        context.cancellation.limit(run.settings.deadline_seconds)
+        started = context.clock.now()
+        others = {
+            other: place for other, place in runs.fallbacks.items() if other not in {name, source, *dead}
+        }
+        copy = partial(_copy, run, runs.fallbacks.get(source), others, started, context, environment)
+        try:
+            result = context.cancellation.wait_for(copy)
+        except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
+            if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
+                return
+            known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
+            result = failed(known, started=started, finished=context.clock.now())
+            dead.add(name)
+        yield name, result
+
+
+def _copy(
+    run: CopyRun,
+    fallback: BackupLocation | None,
+    other_fallbacks: Mapping[str, BackupLocation],
+    started: datetime,
+    context: RunContext,
+    environment: Mapping[str, str],
+) -> Result:
+    """Copy from the primary target, or from the `fallback` that took its place, and from the other ones."""
+    from bao_backup.core.resolve.overrides import copies_with
+    from bao_backup.executor.targets.copy_route import Role
+    from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
+    from bao_backup.executor.tasks import copy
+
+    settings = run.settings
+    if fallback is None:
+        first = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
+    else:
+        first = copy.open_one_of_several(fallback, environment)
+    trusted = trusted_keys_of(settings.trusted_keys)
+    selected = SelectedBackups(
+        first, settings.namespace, settings.name, settings.retention, trusted, settings.signing_key, settings
+    )
+    order = copy.CopyOrder(
+        selected,
+        copy.open_second(settings, environment),
+        copies_with(run.spec, Selection(), started),
+        settings.secondary,
+        Role.PRIMARY if fallback is None else Role.FALLBACK,
+        other_fallbacks,
+        environment,
+        routine=True,
+    )
+    planned = copy.plan(order, context)
+    newest = max((each.modified for each in planned.copies if each.good), default=None)
+    waits = run.schedule is not None and newest is not None and run.schedule.next_after(newest) > started
+    if waits and planned.handover is None:
+        return copy.result_of(copy.not_due(order, planned), started, context.clock.now())
+    result = copy.result_of(copy.execute(order, planned, context), started, context.clock.now())
+    context.reporter.report(result.message)
+    return result
+
+
+def _failure(name: str, result: Result) -> TargetFailure:
+    return TargetFailure(name=name, reason=result.reason, message=result.message[:512])

@@ -1,0 +1,176 @@
+"""An open target, and one cluster's backups in it: what commands and tasks work on."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import AbstractContextManager, nullcontext
+from dataclasses import dataclass, field
+from datetime import datetime
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from bao_backup.core.attestations.statement import PublicKey, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import ClusterBackups, catalogue, catalogue_of_all
+from bao_backup.core.catalog.names import cluster_prefix
+from bao_backup.core.documents.backup_url import fits_target, other_store_error
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.target import Target
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.run.settings import RunSettings
+from bao_backup.core.storage.objects import Stored
+from bao_backup.core.storage.settings import CredentialFiles
+from bao_backup.flows.catalog.find import LATEST, OLDEST, RANDOM, find_backup, find_readable
+from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.targets.failover import Copies, Found
+from bao_backup.flows.targets.listings import ListedTarget
+from bao_backup.flows.verify.source import Recorder
+from bao_backup.ports import Reporter, Store
+from bao_backup.terminal.progress import LogReporter
+from bao_backup.wiring import credentials_for_commands
+
+if TYPE_CHECKING:  # runs that the environment configures do not read documents
+    from bao_backup.core.documents.backup import BackupSpec
+    from bao_backup.flows.targets.lookup import Lookup
+
+
+@dataclass(frozen=True)
+class OpenTarget:
+    """An open store, with its settings."""
+
+    store: Store
+    #: The settings of the store.
+    target: Target
+    credentials: CredentialFiles
+    #: Whether listings tell which backups are archived. That is slower.
+    tiers: bool = False
+
+    def objects(self, prefix: str) -> Iterator[Stored]:
+        """List the objects below the folder."""
+        return self.store.list_tiers(prefix) if self.tiers else self.store.list(prefix)
+
+    @property
+    def path_prefix(self) -> str:
+        """The folders before the namespace in each key, without surrounding slashes."""
+        return self.target.path_prefix.strip("/")
+
+    @property
+    def location(self) -> str:
+        """The location for messages, such as "s3://bucket/prefix"."""
+        return f"{self.store.location}/{self.path_prefix}".rstrip("/")
+
+    def announcing_listing(self, reporter: Reporter) -> AbstractContextManager[None]:
+        """Say that this target is awaited, if the block takes long."""
+        return announcing_wait(reporter, lambda: f"{self.location} to list the backups")
+
+    def clusters(self) -> tuple[ClusterBackups, ...]:
+        """Every cluster's backups, from one LIST. Clusters below a longer path prefix come last."""
+        return catalogue_of_all(self.objects(self.path_prefix), self.path_prefix)
+
+
+@dataclass(frozen=True)
+class SelectedBackups:
+    """One cluster's backups in an open target."""
+
+    target: OpenTarget
+    namespace: str
+    name: str
+    #: The document's policy. None without a document or a policy.
+    retention: RetentionPolicy | None = None
+    #: The keys that may sign backups. Empty: receipts need no signature.
+    trusted: tuple[PublicKey, ...] = ()
+    #: The file of the key that signs. Empty where signing is not configured, or its key is not here.
+    signing_file: str = ""
+    #: The settings of a run for this cluster. None without a document.
+    settings: RunSettings | None = None
+    #: The backups, if they were listed already to find the cluster.
+    listed: tuple[StoredBackup, ...] | None = None
+    #: The document's `spec.backup`. None without a document.
+    spec: BackupSpec | None = None
+    #: For the API: the private keys that decrypt them.
+    identities: tuple[object, ...] = ()
+    #: If this target was chosen among several: the keys that are damaged in the primary or a fallback one.
+    damaged: tuple[str, ...] = ()
+    #: What the lookup among several targets found here, by the name that was asked for.
+    found: Mapping[str, StoredBackup] = field(default_factory=dict)
+    #: The name of this target among the cluster's.
+    target_name: str = PRIMARY
+    #: Opens the lookup among all of them, for errors that name a better one. It returns None for one target.
+    lookup: Callable[[], Lookup | None] = lambda: None
+
+    @property
+    def store(self) -> Store:
+        """The open store."""
+        return self.target.store
+
+    @property
+    def prefix(self) -> str:
+        """The folder of the backups in the store."""
+        return cluster_prefix(self.target.path_prefix, self.namespace, self.name)
+
+    @property
+    def signing_key(self) -> SigningKey | None:
+        """The key that signs statements about the backups. Raises ConfigurationError for a wrong key."""
+        if not self.signing_file:
+            return None
+        from bao_backup.adapters.keys.ed25519 import read_signing_key
+
+        return read_signing_key(Path(self.signing_file))
+
+    def backups(self, reporter: Reporter | None = None) -> tuple[StoredBackup, ...]:
+        """The cluster's backups, newest first, from one LIST. The `reporter` is told of a long wait."""
+        if self.listed is not None:
+            return self.listed
+        with self.target.announcing_listing(reporter) if reporter else nullcontext():
+            return catalogue(self.target.objects(self.prefix), self.prefix)
+
+    def find(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
+        """The backup that `key` names, or "latest". Raises as `flows.catalog.find.find_backup`."""
+        return self._find(find_backup, key, reporter or LogReporter())
+
+    def find_readable(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
+        """As `find`, or else another tool's snapshot with this key."""
+        return self._find(find_readable, key, reporter or LogReporter())
+
+    def only_copy(self, backup: StoredBackup) -> Copies:
+        """A backup of this target, for readers that could go on with another copy."""
+        target = ListedTarget(self.target_name, self.store, (), decides=True, recorder=self.recorder)
+        return Copies(Found(target, backup))
+
+    def describe_holder(self, key: str, before: datetime | None = None) -> str:
+        """Which other target has the backup `key`, or "latest", and how to read it there. May be empty."""
+        lookup = self.lookup()
+        return lookup.describe_holder(key, self.target_name, before) if lookup else ""
+
+    def refuse_other_store(self, key: str) -> None:
+        """Raise ConfigurationError if `key` is the URL of the backup's copy in another store."""
+        if not fits_target(key, self.prefix, self.target.target):
+            lookup = self.lookup()
+            hint = lookup.describe_target_of(key) if lookup else ""
+            raise other_store_error(key, self.prefix, self.target.target, hint)
+
+    @property
+    def recorder(self) -> Recorder:
+        """How damage of these backups is recorded."""
+        credentials = credentials_for_commands(self.target.credentials)
+        return Recorder(
+            self.target.target, lambda: self.signing_key, self.describe_repair, credentials, self.target_name
+        )
+
+    def describe_repair(self, key: str) -> str:
+        """How to repair the backup `key` here from another target. Empty if none has a good copy."""
+        lookup = self.lookup()
+        return lookup.describe_repair(key, self.target_name) if lookup else ""
+
+    def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
+        if key in self.found:
+            return self.found[key]
+        self.refuse_other_store(key)
+        try:
+            with self.target.announcing_listing(reporter):
+                return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)
+        except StorageError as error:
+            if holder := self.describe_holder(LATEST if key in {OLDEST, RANDOM} else key):
+                raise type(error)(error.doing, error.why, hint=f"{error.hint}; {holder}") from error
+            raise

@@ -1,0 +1,129 @@
+"""Writes evidence into the history before it is deleted, and gives it back as if it were still stored."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from contextlib import suppress
+from datetime import datetime
+
+from bao_backup import __version__
+from bao_backup.core.attestations.history import (
+    MAXIMUM_RECORD_SIZE,
+    Entry,
+    Record,
+    decode_record,
+    encode_records,
+)
+from bao_backup.core.attestations.statement import MAXIMUM_ATTESTATION_SIZE, AttestationKind
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import (
+    HistoryName,
+    attestation_key,
+    history_key,
+    named_statements,
+    receipt_key,
+)
+from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE
+from bao_backup.core.errors.storage import ObjectExistsError, ObjectNotFoundError, StorageError
+from bao_backup.core.retention.policy import EVIDENCE_DAYS
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.storage.read import DECODING, Readable, read_small
+from bao_backup.ports import Store
+
+#: The statements that the history keeps, with their largest size. Only `taken` holds a receipt.
+_KEPT: dict[str, int] = dict.fromkeys(
+    (
+        AttestationKind.VERIFIED,
+        AttestationKind.OPENED,
+        AttestationKind.DRILLED,
+        AttestationKind.DAMAGED,
+        AttestationKind.DISCARDED,
+    ),
+    256 * 1024,
+)
+_KEPT[AttestationKind.TAKEN] = MAXIMUM_ATTESTATION_SIZE
+
+
+def read_entry(
+    store: Readable, backup: StoredBackup, receipt: bytes | None = None
+) -> tuple[Entry, list[StorageError]]:
+    """The evidence beside a backup, and the errors of what cannot be read. `receipt`: it was read already."""
+    wanted = {
+        attestation_key(*name): _KEPT[name.what] for name in named_statements(backup.attestations, _KEPT)
+    }
+    bodies = {} if receipt is None else {receipt_key(backup.key): receipt}
+    if receipt is None and (backup.proven or backup.damaged or backup.lost):
+        wanted[receipt_key(backup.key)] = MAXIMUM_RECEIPT_SIZE
+    errors = []
+    for key, longest in wanted.items():
+        try:
+            if len(body := read_small(store, key, longest)) <= longest:
+                bodies[key] = body
+        except ObjectNotFoundError:
+            continue
+        except StorageError as error:
+            errors.append(error)
+            if error.transient:
+                break
+    objects = _texts(backup.key, bodies)
+    entry = Entry(
+        key=backup.key, size=backup.size, modified=backup.modified, lost=backup.lost, objects=objects
+    )
+    return entry, errors
+
+
+def _texts(backup: str, bodies: Mapping[str, bytes]) -> dict[str, str]:
+    """The objects of an entry. One that is not UTF-8 is no evidence, and stays invalid."""
+    return {key.removeprefix(backup): body.decode(errors="replace") for key, body in sorted(bodies.items())}
+
+
+def write_entries(store: Store, entries: Iterable[Entry], now: datetime, days: int) -> None:
+    """Write the entries of one folder into its history. Raises StorageError."""
+    for key, body in encode_records(entries, now, days, f"bao-backup {__version__}").items():
+        with suppress(ObjectExistsError):  # the key has the digest of the body
+            store.create(key, body)
+
+
+def keep_statement(store: Store, backup: Stored, key: str, now: datetime) -> None:
+    """Copy a statement that is about to be deleted, while its backup stays. Raises StorageError."""
+    objects = _texts(backup.key, {key: read_small(store, key, MAXIMUM_ATTESTATION_SIZE)})
+    entry = Entry(key=backup.key, size=backup.size, modified=backup.modified, deleted=False, objects=objects)
+    write_entries(store, [entry], now, EVIDENCE_DAYS)
+
+
+def read_record(store: Readable, name: HistoryName) -> Record:
+    """Read one record. Raises VerificationError and StorageError."""
+    body = read_small(store, history_key(name), MAXIMUM_RECORD_SIZE)
+    with DECODING:
+        return decode_record(body, name)
+
+
+class EntryObjects:
+    """The objects of an entry as a `Readable`, so that the same code judges stored and deleted backups."""
+
+    location = ""
+
+    def __init__(self, entry: Entry) -> None:
+        self._entry = entry
+        self._bodies = {entry.key + ending: text.encode() for ending, text in entry.objects.items()}
+
+    def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:  # noqa: ARG002 - it never changes
+        """As of a Store."""
+        return iter([self._body(key)])
+
+    def head(self, key: str) -> Stored:
+        """As of a Store."""
+        return Stored(key=key, size=len(self._body(key)), modified=self._entry.modified)
+
+    def list(self, prefix: str) -> Iterator[Stored]:
+        """As of a Store. The backup itself is listed, though it cannot be read."""
+        entry = self._entry
+        if entry.key.startswith(f"{prefix}/"):
+            if not entry.lost:
+                yield Stored(key=entry.key, size=entry.size, modified=entry.modified)
+            yield from map(self.head, sorted(self._bodies))
+
+    def _body(self, key: str) -> bytes:
+        if key not in self._bodies:
+            raise ObjectNotFoundError(f"read {key}", "not found in the history")
+        return self._bodies[key]

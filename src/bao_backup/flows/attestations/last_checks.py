@@ -1,0 +1,67 @@
+"""Finds when a stored backup last passed a check, whoever ran it: a manager, cron or a person."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import NamedTuple, TypeVar
+
+from bao_backup.core.attestations.predicates import DrilledBackup, ReadBackup
+from bao_backup.core.attestations.statement import AttestationKind, PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import AttestationName, named_statements
+from bao_backup.core.errors.storage import StorageError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.flows.attestations.statements import read_statement
+from bao_backup.flows.storage.read import Readable
+
+#: At most so many statements are read, the newest first.
+_TRIED = 5
+T = TypeVar("T")
+
+
+class PassedDrill(NamedTuple):
+    """When a drill passed, and how far it came."""
+
+    time: datetime
+    level: str
+
+
+def last_verification(
+    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
+) -> datetime | None:
+    """The time of the newest `verified` that counts. None if none is known."""
+    names = _newest(backups, AttestationKind.VERIFIED, now)
+    return _first(
+        names, lambda name: name.moment if read_statement(store, name, ReadBackup, trusted) else None
+    )
+
+
+def last_drill(
+    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
+) -> PassedDrill | None:
+    """The newest drill that passed, and counts. None if none is known."""
+
+    def read(name: AttestationName) -> PassedDrill | None:
+        drill = read_statement(store, name, DrilledBackup, trusted).predicate
+        return PassedDrill(name.moment, drill.level) if drill.passed else None
+
+    return _first(_newest(backups, AttestationKind.DRILLED, now), read)
+
+
+def _newest(backups: Iterable[StoredBackup], kind: AttestationKind, now: datetime) -> list[AttestationName]:
+    keys = (key for backup in backups for key in backup.attestations if f".{kind}-" in key)
+    return [name for name in reversed(named_statements(keys, {kind})) if name.moment <= now][:_TRIED]
+
+
+def _first(names: Iterable[AttestationName], read: Callable[[AttestationName], T | None]) -> T | None:
+    for name in names:
+        try:
+            with suppress(VerificationError):
+                if (found := read(name)) is not None:
+                    return found
+        except StorageError as error:
+            if error.transient:
+                break  # not knowing ends no finding
+    return None

@@ -1,0 +1,90 @@
+"""Signs receipts, and checks whether a trusted key signed one.
+
+The signed statement is stored beside the backup and contains the whole receipt. So write access to the
+bucket is not enough to add a backup that counts, or to change a receipt. The statement also contains the
+digest of the previous receipt, so that a missing or repeated one is noticed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from hashlib import sha256
+
+from bao_backup.core.attestations.predicates import PreviousReceipt, SignedReceipt
+from bao_backup.core.attestations.statement import AttestationKind, PublicKey, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import AttestationName, folder_of, moved_to, receipt_key
+from bao_backup.core.catalog.receipt import MAXIMUM_RECEIPT_SIZE, Receipt
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.flows.attestations.statements import Statement, attest, read_statement
+from bao_backup.flows.storage.read import Readable, read_small
+from bao_backup.ports import Store
+
+
+def sign_receipt(
+    store: Store, receipt: Receipt, backups: Iterable[StoredBackup], signing_key: SigningKey
+) -> None:
+    """Store the signed statement of a receipt, before the receipt itself makes the backup count.
+
+    `backups` are those that are there, newest first. Raises StorageError.
+    """
+    signed = SignedReceipt(receipt=receipt, previous=_previous(store, receipt.key, backups))
+    attest(store, AttestationKind.TAKEN, receipt.key, receipt.sha256, signed, signing_key)
+
+
+def signer_of(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
+    """The id of the trusted key that signed this receipt. Raises as `_signed`."""
+    return _signed(store, receipt, trusted).signed_by[0]
+
+
+def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
+    """The backup before a signed one, and whether its receipt is still the same.
+
+    If retention did not delete a backup that is gone, somebody else did. Raises as `_signed`.
+    """
+    signed = _signed(store, receipt, trusted).predicate
+    previous = signed.previous
+    if previous is None or signed.receipt != receipt.as_written():  # the chain is of the original's target
+        return ""
+    key = moved_to(folder_of(receipt.key), previous.key)
+    try:
+        body = read_small(store, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
+    except ObjectNotFoundError:
+        return f"{key}, deleted since"
+    same = sha256(body).hexdigest() == previous.sha256
+    return key if same else f"{key}, and its receipt was changed since"
+
+
+def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> Statement[SignedReceipt]:
+    """The signed statement about this receipt.
+
+    Raises UntrustedBackupError if there is none, StorageError if the store does not respond.
+    """
+    doing = f"verify the signature of {receipt.key}"
+    if receipt.finished is None:
+        raise UntrustedBackupError(doing, "its receipt was written by verify, not by a run")
+    name = AttestationName(receipt.key, AttestationKind.TAKEN, receipt.finished.replace(microsecond=0))
+    try:
+        statement = read_statement(store, name, SignedReceipt, trusted)
+    except ObjectNotFoundError:
+        raise UntrustedBackupError(doing, "the backup is not signed") from None
+    except VerificationError as error:
+        raise UntrustedBackupError(doing, error.why) from error
+    # A copy that encrypts has its original's signature. The reader compares what it decrypts with that.
+    signed, written = statement.predicate.receipt, receipt.as_written()
+    if signed not in (written, written.before_encryption()) or statement.sha256 != signed.sha256:
+        raise UntrustedBackupError(doing, "the receipt is not the one that was signed")
+    return statement
+
+
+def _previous(store: Store, key: str, backups: Iterable[StoredBackup]) -> PreviousReceipt | None:
+    """The newest other receipt. None if there is none, or if it cannot be read."""
+    newest = next((backup.key for backup in backups if backup.good and backup.key != key), None)
+    if newest is None:
+        return None
+    try:
+        body = read_small(store, receipt_key(newest), MAXIMUM_RECEIPT_SIZE)
+    except StorageError:
+        return None
+    return PreviousReceipt(key=newest, sha256=sha256(body).hexdigest())

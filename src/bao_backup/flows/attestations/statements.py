@@ -1,0 +1,131 @@
+"""Writes and reads attestations: small objects beside a backup, each created once and never changed."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from datetime import datetime
+from typing import Generic, NamedTuple, TypeVar
+
+from bao_backup import __version__
+from bao_backup.core.attestations.predicates import FallbackBackup, ReadBackup
+from bao_backup.core.attestations.statement import (
+    MAXIMUM_ATTESTATION_SIZE,
+    AttestationKind,
+    Predicate,
+    PublicKey,
+    SigningKey,
+    decode_attestation,
+    encode_attestation,
+    predicate_of,
+)
+from bao_backup.core.catalog.names import AttestationName, attestation_key, is_encrypted
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.errors.base import InternalError
+from bao_backup.core.errors.storage import ObjectExistsError
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.storage.read import DECODING, Readable, read_small
+from bao_backup.ports import Store
+
+P = TypeVar("P", bound=Predicate)
+
+
+class Statement(NamedTuple, Generic[P]):
+    """A statement that was read, and who signed it."""
+
+    #: The SHA-256 of the backup that it is about.
+    sha256: str
+    predicate: P
+    #: The ids of the trusted keys that signed it. Empty without trusted keys.
+    signed_by: tuple[str, ...]
+    #: Whether it is about an encrypted object, and not about the plain original of one.
+    of_encrypted: bool = False
+
+
+def attest(
+    store: Store,
+    kind: AttestationKind,
+    key: str,
+    sha256: str,
+    predicate: Predicate,
+    signing_key: SigningKey | None = None,
+) -> str:
+    """Write a statement about a backup beside it, and return the key of the new object.
+
+    Args:
+        store: where the backup is.
+        kind: what happened to the backup.
+        key: the backup's key.
+        sha256: the SHA-256 of the backup, as lower-case hex.
+        predicate: what the statement says, from `core.attestations.predicates`.
+        signing_key: signs the statement, where signing is configured (`wiring.signing_key_of`).
+
+    Raises ObjectExistsError where another statement of this kind and second exists, and StorageError.
+    """
+    if predicate.time is None:
+        raise InternalError(f"record that {key} was {kind}", "the statement has no time")
+    name = attestation_key(key, kind, predicate.time)
+    body = encode_attestation(kind, key, sha256, predicate, signing_key)
+    try:
+        store.create(name, body)
+    except ObjectExistsError:
+        if read_small(store, name, MAXIMUM_ATTESTATION_SIZE) != body:
+            raise
+    return name
+
+
+def record_reading(
+    store: Store,
+    stored: Stored,
+    sha256: str,
+    now: datetime,
+    signing_key: SigningKey | None = None,
+    *,
+    decrypted: bool = False,
+) -> None:
+    """Write that every byte of the object was read, and is right. Raises StorageError."""
+    read = ReadBackup(time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}")
+    with suppress(ObjectExistsError):  # it was read twice within a second
+        attest(store, AttestationKind.VERIFIED, stored.key, sha256, read, signing_key)
+
+
+def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Receipt, time: datetime) -> None:
+    """Write that a fallback target took the backup: `fallback` there, `relayed` elsewhere.
+
+    Raises StorageError.
+    """
+    with suppress(ObjectExistsError):  # it counts by its name
+        attest(
+            store,
+            kind,
+            key,
+            receipt.plain.sha256,
+            FallbackBackup(time=time, tool=f"bao-backup {__version__}"),
+        )
+
+
+def read_statement(
+    store: Readable, name: AttestationName, type_: type[P], trusted: Sequence[PublicKey] = ()
+) -> Statement[P]:
+    """Read one statement, and check that it matches its name.
+
+    With `trusted` keys, one of them must have signed it, and must have been valid at that time.
+
+    Raises:
+        VerificationError: it is about another backup, of another kind or time, or broken.
+        UntrustedBackupError: no trusted key signed it.
+        StorageError: the store does not return it.
+    """
+    kind = AttestationKind(name.what)
+    body = read_small(store, attestation_key(*name), MAXIMUM_ATTESTATION_SIZE)
+    with DECODING:
+        attestation = decode_attestation(body, kind, name.backup, trusted, name.moment)
+        predicate = predicate_of(attestation, type_)
+    doing = f"read the {kind} attestation of {name.backup}"
+    if predicate.time is None or predicate.time.replace(microsecond=0) != name.moment:
+        raise VerificationError(doing, "the attestation's time does not match its name")
+    if trusted and not attestation.signed_by:
+        why = "no trusted key signed it within the key's validity period"
+        raise UntrustedBackupError(doing, why)
+    return Statement(attestation.sha256, predicate, attestation.signed_by, is_encrypted(attestation.key))

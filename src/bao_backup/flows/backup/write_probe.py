@@ -1,0 +1,67 @@
+"""Tests, before the first backup in a folder, whether receipts can be written there, and only once."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from bao_backup.core.errors.storage import BackupsMissingError, ObjectExistsError, StorageError
+from bao_backup.core.storage.objects import PROBE, probe_keys
+from bao_backup.ports import Store
+
+#: The warning for stores that overwrite an object despite the condition.
+OVERWRITES = (
+    "the store ignores conditional writes: if the same run is started twice at once, one could overwrite"
+    " the other's receipt"
+)
+
+
+def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> str:
+    """Write a probe into an empty folder, and delete it. Returns a warning, or "".
+
+    Args:
+        store: where the backup will be.
+        prefix: the folder.
+        number: distinguishes the probes of two runs.
+        earlier: the key of a backup that was stored there; empty: none is known.
+
+    Raises:
+        BackupsMissingError: the folder is empty, but had backups.
+        StorageError: a receipt cannot be written, so a backup would not count.
+    """
+    if earlier.rpartition("/")[0] == prefix:
+        with suppress(StorageError):
+            store.head(earlier)
+            return ""  # that saves a listing
+    try:
+        if next(store.list(prefix), None) is not None:
+            return ""
+    except StorageError:
+        return ""  # without the right to list, the backup itself is the test
+    if earlier:
+        raise missing(store, prefix, earlier)
+    key, _ = probe_keys(prefix, number)
+    try:
+        return "" if creates_once(store, key) else OVERWRITES
+    finally:
+        with suppress(StorageError):  # a later check removes it
+            store.delete(key)
+
+
+def missing(store: Store, prefix: str, earlier: str) -> BackupsMissingError:
+    """The error for an empty folder in which the backup `earlier` was stored."""
+    return BackupsMissingError(
+        f"find any backup in {store.location}/{prefix}",
+        f"the folder is empty, but {earlier} was stored there",
+    )
+
+
+def creates_once(store: Store, key: str) -> bool:
+    """Create the probe twice. Returns whether the store refuses the second one. Raises StorageError."""
+    with suppress(ObjectExistsError):
+        store.create(key, PROBE)
+    try:
+        store.create(key, PROBE.upper())  # a retried request with the same bytes would count as written
+    except ObjectExistsError:
+        return True
+    store.create(key, PROBE)
+    return False

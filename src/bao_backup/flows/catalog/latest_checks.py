@@ -1,0 +1,204 @@
+"""Tells when "latest" would choose between two histories of a cluster, and names the newest of each.
+
+Tells when "latest" would choose the backup of a new, emptier cluster, as after a disaster.
+
+Warns of a backup that lacks what an older one still holds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from itertools import islice
+from typing import NamedTuple
+
+from bao_backup.core.attestations.predicates import ForkedBackup
+from bao_backup.core.attestations.statement import AttestationKind, PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.names import named_statements
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.restore import BackupUnexpectedError
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.snapshot.inventory_change import DEFAULT_DROP_PERCENT, lost_areas, lost_since
+from bao_backup.core.text import count_in_words
+from bao_backup.flows.attestations.signatures import signer_of
+from bao_backup.flows.attestations.statements import read_statement
+from bao_backup.flows.catalog.hints import Advice
+from bao_backup.flows.retention.holds import describe_fork
+from bao_backup.flows.storage.read import Readable, read_receipt
+
+#: So many receipts are read to find the newest backup of each side.
+_MAX_RECEIPTS = 50
+
+
+class Fork(NamedTuple):
+    """A fork that nobody has accepted, at or before the backup that "latest" chose."""
+
+    #: The key of that backup.
+    chosen: str
+    #: Both sides, for people.
+    description: str
+    #: The newest key of each side that could be told, by the side's name.
+    sides: dict[str, str]
+
+    @property
+    def warning(self) -> str:
+        """For a reader of "latest"."""
+        return f"{self.chosen} may be from either side of a fork: {self.description}"
+
+    def refusal(self, advice: Advice) -> BackupUnexpectedError:
+        """The error of a restore that no person confirms."""
+        sides = self.sides or {"the newest backup": self.chosen}
+        ways = "; ".join(f"for {side}, {advice.restore_key(key)}" for side, key in sides.items())
+        why = f"the cluster's history has forked, and you must choose a side: {self.description}"
+        return BackupUnexpectedError("choose the newest backup", why, hint=f"nothing was restored; {ways}")
+
+
+def find_fork(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> Fork | None:
+    """The fork among one target's `backups`, which are newest first. Reads nothing if there is none."""
+    earlier = [backup for backup in backups if backup.taken <= chosen.taken]
+    forked = next((backup for backup in earlier if backup.forked), None)
+    if forked is None:
+        return None
+    return Fork(chosen.key, describe_fork(store, [forked]), _sides(store, forked, earlier))
+
+
+def _sides(store: Readable, forked: StoredBackup, backups: Sequence[StoredBackup]) -> dict[str, str]:
+    """Both servers may have gone on. The index tells their backups apart, until the second one catches up."""
+    *_, name = named_statements(forked.attestations, {AttestationKind.FORKED})
+    try:
+        index = read_statement(store, name, ForkedBackup).predicate.before.index
+    except (StorageError, VerificationError):
+        return {}
+    sides: dict[str, str] = {}
+    for backup in islice(good_backups(backups), _MAX_RECEIPTS):
+        with suppress(StorageError, VerificationError):
+            is_behind = read_receipt(store, backup.key).snapshot.index < index
+            if not is_behind or backup.taken >= forked.taken:
+                sides.setdefault(f"the side with the {'lower' if is_behind else 'higher'} index", backup.key)
+        if len(sides) > 1:
+            break
+    return sides
+
+
+class Replacement(NamedTuple):
+    """A loss that came with another cluster id, and that nobody has accepted."""
+
+    #: The cluster id of the backup that "latest" chose. Empty if it is unknown.
+    cluster_id: str
+    #: The key of the backup that is marked as shrunk.
+    marked: str
+    #: The key of the last backup before the loss.
+    fuller: str
+    #: How the two differ, for people.
+    description: str
+
+    def refusal(self, advice: Advice) -> BackupUnexpectedError:
+        """The error of a restore that no person confirms."""
+        hint = (
+            "nothing was restored; if the newest backup is the right one, name its key; "
+            f"for the one with more data, {advice.restore_key(self.fuller)}"
+        )
+        return BackupUnexpectedError("choose the newest backup", self.description, hint=hint)
+
+
+def find_replacement(
+    store: Readable,
+    chosen: StoredBackup,
+    backups: Sequence[StoredBackup],
+    trusted: Sequence[PublicKey],
+    receipt: Receipt | None = None,
+) -> Replacement | None:
+    """The replacement among one target's `backups`, which are newest first. Reads nothing without a mark.
+
+    `receipt` is that of the `chosen` backup, which may be in another target. There is no replacement once a
+    restore has brought the data back.
+    """
+    losses = list(_losses(chosen, backups))
+    if not losses:
+        return None
+    found: Replacement | None = None
+    fullest: Receipt | None = None
+    for marked, earlier in losses:
+        try:
+            receipt = receipt or read_receipt(store, chosen.key)
+            before = _first_receipt(store, earlier, trusted)
+            if before is None or before.cluster.id == receipt.cluster.id:
+                continue
+            after = _first_receipt(store, [marked], ()) or receipt
+        except (StorageError, VerificationError) as error:
+            why = f"{marked.key} has shrunk, and may be from a new, empty cluster: {error.why}"
+            return found or Replacement("", marked.key, earlier[0].key, why)
+        # After several new clusters, an older loss counts only if the fuller backup so far has it, too.
+        if before.cluster.id == after.cluster.id or _is_back(before, after, fullest or receipt):
+            continue
+        fullest, lost = before, _count_lost(before, receipt)
+        lacking = count_in_words(lost, "record") if lost else "data"
+        why = f"{chosen.key} is from a new cluster, and lacks {lacking} that {before.key} holds"
+        found = Replacement(receipt.cluster.id, marked.key, before.key, why)
+    return found
+
+
+def _losses(
+    chosen: StoredBackup, backups: Sequence[StoredBackup]
+) -> Iterator[tuple[StoredBackup, list[StoredBackup]]]:
+    """Each shrunk backup up to the chosen one, with the good backups before it. All are newest first."""
+    for position, backup in enumerate(backups):
+        if not backup.shrunk or backup.taken > chosen.taken:
+            continue
+        if earlier := list(good_backups(backups[position + 1 :])):
+            yield backup, earlier
+
+
+def _first_receipt(
+    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey]
+) -> Receipt | None:
+    """The first receipt that is whole and trusted. Raises StorageError."""
+    for backup in backups:
+        with suppress(ObjectNotFoundError, VerificationError):
+            receipt = read_receipt(store, backup.key)
+            if trusted:
+                signer_of(store, receipt, trusted)
+            return receipt
+    return None
+
+
+def _is_back(before: Receipt, shrunk: Receipt, later: Receipt) -> bool:
+    """Whether the inventories show the loss, and show that a later backup has the data again."""
+    return later.inventory.complete and _count_lost(before, shrunk) > 0 and not _count_lost(before, later)
+
+
+def _count_lost(before: Receipt, after: Receipt) -> int:
+    return sum(area.lost for area in lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT))
+
+
+def describe_fuller(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> str:
+    """Name the last backup before a loss that nobody accepted, if the `chosen` one still lacks the data.
+
+    Empty without a mark of such a loss (see `inventory_watch`): then this reads nothing. `backups` are the
+    cluster's, newest first.
+    """
+    marked = [backup for backup in backups if backup.shrunk and age_order(backup) <= age_order(chosen)]
+    if not marked:
+        return ""
+    fuller = next(good_backups(each for each in backups if age_order(each) < age_order(marked[-1])), None)
+    if fuller is None:
+        return ""
+    try:
+        before, after = (read_receipt(store, each.key) for each in (fuller, chosen))
+    except BaoBackupError as error:
+        return f"{marked[-1].key} has shrunk, and the backups could not be compared: {error.why}"
+    areas = lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT)
+    if not areas and (slowly := lost_since(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)):
+        lacking = count_in_words(sum(area.lost for area in slowly), "record")
+        return f"{chosen.key} lacks {lacking} that earlier backups held: is it the right one?"
+    lost = sum(area.lost for area in areas)
+    if not lost:
+        return ""  # a restore brought it back
+    return (
+        f"{chosen.key} lacks {count_in_words(lost, 'record')} that {fuller.key} holds: is it the right one?"
+    )

@@ -1,0 +1,188 @@
+"""Tests the server for a check: leader, clock, login, snapshot, seal and nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing, suppress
+from typing import NamedTuple
+
+from bao_backup.core.check.report import CheckLine, judge_server_clock, passed
+from bao_backup.core.check.server_checks import (
+    judge_login,
+    judge_nodes,
+    judge_rights,
+    judge_seal,
+    judge_token,
+    judge_unrevoked,
+)
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.server import LeaderError, LeaderLostError, UnknownTokenError
+from bao_backup.core.errors.verification import ArchiveTruncatedError
+from bao_backup.core.restore.preconditions import SNAPSHOT_PATH
+from bao_backup.core.schedule.clock_skew import clock_offset
+from bao_backup.core.schedule.credential_expiry import Expiry
+from bao_backup.core.server.auth_methods import AuthMethod
+from bao_backup.core.server.freshness import LeaderCheck
+from bao_backup.core.server.nodes import Leader
+from bao_backup.core.snapshot.reader import ArchiveReader
+from bao_backup.flows.check.lines import CheckLines
+from bao_backup.flows.leader import LeaderRetryPolicy, explain_early_end, wait_for_leader
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Bao
+
+#: Seconds between the first attempts to find a leader.
+PAUSE = 1.0
+#: The lines, in their order.
+NAMES = ("leader", "serverClock", "login", "snapshot", "seal", "nodes", "revoke")
+#: The maximum number of bytes to read of a snapshot. The seal's key is near its beginning.
+ENOUGH = 8 << 20
+
+
+class SnapshotBeginning(NamedTuple):
+    """The facts in the first bytes of a snapshot."""
+
+    #: The names of the seal's keys.
+    seal_keys: tuple[str, ...]
+    #: Whether the whole snapshot was read.
+    whole: bool
+    leader_check: LeaderCheck
+
+
+class ServerCheck:
+    """Tests one server, and revokes its token."""
+
+    def __init__(
+        self,
+        lines: CheckLines,
+        connect: Callable[[], Bao] | None,
+        leader_wait: float,
+        *,
+        method: AuthMethod | None,
+        context: RunContext,
+    ) -> None:
+        self._lines = lines
+        self._connect = connect
+        self._leader_wait = leader_wait
+        self._method = method
+        self._context = context
+        #: When its certificates and its token end, after `run`.
+        self.expiries: tuple[Expiry, ...] = ()
+        #: The id of its cluster, after `run`. Empty: unknown.
+        self.cluster_id = ""
+
+    def run(self) -> None:
+        """Add all of its lines. Raises InterruptedRunError."""
+        if self._connect is None:
+            self._lines.skip(NAMES, "no server is configured: set one in a document or with BAO_ADDR")
+            return
+        found: list[tuple[Bao, Leader]] = []
+        connect = self._connect
+
+        def find() -> CheckLine:
+            bao = connect()
+            leader = self._find_leader(bao)
+            found.append((bao, leader))
+            version = f", version {leader.version}" if leader.version else ""
+            return passed("leader", f"{leader.address}{version}")
+
+        self._lines.attempt("leader", find)
+        if not found:
+            self._lines.skip(NAMES[1:], "requires a leader")
+            return
+        ((bao, leader),) = found
+        self.cluster_id = leader.cluster_id
+        self._lines.attempt("serverClock", lambda: self._compare_clocks(bao, leader))
+        self._try_login(bao, leader)
+        self.expiries = bao.lifetimes().expiries
+
+    def _find_leader(self, bao: Bao) -> Leader:
+        return wait_for_leader(
+            bao, self._context, LeaderRetryPolicy(pause=PAUSE, leader_wait=self._leader_wait)
+        )
+
+    def _compare_clocks(self, bao: Bao, leader: Leader) -> CheckLine:
+        before = self._context.clock.now()
+        theirs = bao.server_time(leader)
+        return judge_server_clock(
+            None if theirs is None else clock_offset(before, theirs, self._context.clock.now())
+        )
+
+    def _try_login(self, bao: Bao, leader: Leader) -> None:
+        def login() -> CheckLine:
+            bao.login(leader)
+            if self._method is AuthMethod.TOKEN:
+                return judge_token(bao.login_facts(leader))
+            return judge_login(self._method, leader.address)
+
+        if self._lines.attempt("login", login) is not None:
+            self._lines.skip(("snapshot", "seal"), "requires a successful login")
+            self._lines.attempt("nodes", lambda: judge_nodes(bao.nodes(), None, leader, bao.route(leader)))
+            self._lines.skip(("revoke",), "requires a successful login")
+            return
+        try:
+            self._try_snapshot(bao, leader)
+            self._lines.attempt(
+                "nodes", lambda: judge_nodes(bao.nodes(), _members(bao, leader), leader, bao.route(leader))
+            )
+        finally:
+            self._lines.add(self._revoke(bao, leader))
+
+    def _try_snapshot(self, bao: Bao, leader: Leader) -> None:
+        """Begin a snapshot: only this proves that login, policy and seal work."""
+        found: list[SnapshotBeginning] = []
+
+        def begin() -> CheckLine:
+            found.append(self._read_beginning(bao, leader))
+            return judge_rights(bao.capabilities(leader, [SNAPSHOT_PATH]), found[0].leader_check)
+
+        def name_seal() -> CheckLine:
+            return judge_seal(bao.seal(leader), found[0].seal_keys, whole=found[0].whole)
+
+        self._lines.attempt("snapshot", begin)
+        if found:
+            self._lines.attempt("seal", name_seal)
+        else:
+            self._lines.skip(("seal",), "requires the beginning of a snapshot")
+
+    def _read_beginning(self, bao: Bao, leader: Leader) -> SnapshotBeginning:
+        cancellation, reader = self._context.cancellation, ArchiveReader()
+        try:
+            with cancellation.closing(bao.interrupt):
+                stream = bao.snapshot(leader)
+        except UnknownTokenError as error:
+            if self._method is AuthMethod.TOKEN:
+                raise
+            hint = (
+                "the server just issued this token, but its role allows it only from other addresses "
+                "(token_bound_cidrs)"
+            )
+            raise UnknownTokenError(error.doing, error.why, hint=hint) from error
+        with closing(stream), cancellation.closing(stream.close):
+            for chunk in stream:
+                cancellation.raise_if_cancelled()
+                reader.feed(chunk)
+                if reader.size >= ENOUGH:
+                    return SnapshotBeginning(reader.seal_keys, whole=False, leader_check=stream.leader_check)
+        try:
+            return SnapshotBeginning(
+                reader.finish().inventory.seal_keys, whole=True, leader_check=stream.leader_check
+            )
+        except ArchiveTruncatedError as error:
+            raise explain_early_end(error, bao, leader) from error
+
+    def _revoke(self, bao: Bao, leader: Leader) -> CheckLine:
+        """Revoke the token. If the leader was lost meanwhile, find the new one once."""
+        try:
+            with suppress(LeaderError):  # the earlier leader may still accept it
+                leader = bao.find_leader()
+            bao.revoke(leader)
+        except BaoBackupError as error:
+            return judge_unrevoked(error)
+        return passed("revoke", "the login leaves no token behind")
+
+
+def _members(bao: Bao, leader: Leader) -> tuple[str, ...] | None:
+    try:
+        return bao.members(leader)
+    except LeaderLostError:
+        return None

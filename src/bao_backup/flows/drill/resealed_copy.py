@@ -1,0 +1,96 @@
+"""Makes the copy of a backup that a drill restores: with the drill's own keys, and fit for its server."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from typing import IO, NamedTuple
+
+from bao_backup.core.barrier.reseal import ShamirSeal
+from bao_backup.core.drill.survey import Survey
+from bao_backup.core.errors.drill import DrillInconclusiveError
+from bao_backup.core.errors.keys import KeysRefusedError
+from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.barrier.reseal import ResealedArchive, reseal
+from bao_backup.flows.barrier.unseal import Unsealed
+from bao_backup.flows.cancellation import Cancellation
+from bao_backup.flows.verify.source import SnapshotSource
+
+_PIECE = 1 << 20
+MORE_ROOM = (
+    "this is not a problem with the backup; set TMPDIR to a folder with room for four times the backup's size"
+)
+
+
+class DrillKeys(NamedTuple):
+    """The keys for a drill beyond the level Loaded."""
+
+    #: The backup, open.
+    unsealed: Unsealed
+    #: Makes a seal with one new key that only the drill has.
+    new_seal: Callable[[], ShamirSeal]
+
+
+class PreparedCopy(NamedTuple):
+    """A verified backup, and its copy for the drill, which is not written yet."""
+
+    archive: ResealedArchive
+    survey: Survey
+    #: The copy's unseal key, and those of its sealable namespaces by path. Parents come first.
+    key: bytes
+    namespace_keys: dict[str, bytes]
+
+
+def prepare_copy(source: SnapshotSource, keys: DrillKeys) -> PreparedCopy:
+    """Verify the backup with its keys, and prepare the copy for the drill.
+
+    The copy opens with the drill's own keys, whatever seals the backup has. So the drill's server needs
+    neither the production keys nor a key service.
+    """
+    unsealed = keys.unsealed
+    survey = Survey(unsealed.keyrings)
+    for batch in SnapshotReading(source):
+        for path, value in batch:
+            survey.take(path, value)
+    changed: dict[bytes, bytes | None] = dict.fromkeys(survey.left_out)
+    keyrings, namespace_keys = {"": unsealed.keyrings.root}, {}
+    for name, namespace in unsealed.namespaces.items():
+        text = namespace.seal_key.decrypt(namespace.barrier.blobs)
+        if text is None:
+            raise KeysRefusedError(f"open the namespace {name}", "the namespace's key no longer opens it")
+        parent = keyrings[max((above for above in keyrings if name.startswith(above)), key=len)]
+        seal = keys.new_seal()
+        changed |= seal.replace_namespace_records(namespace.barrier, text, namespace.keyring, parent)
+        keyrings[name], namespace_keys[name] = namespace.keyring, seal.shares[0]
+    seal = keys.new_seal()
+    return PreparedCopy(reseal(source, unsealed, seal, changed), survey, seal.shares[0], namespace_keys)
+
+
+class SnapshotCopy:
+    """A snapshot in a temporary file, which can be read several times."""
+
+    def __init__(self, file: IO[bytes], chunks: Iterator[bytes], cancellation: Cancellation) -> None:
+        """Write the chunks into the file, which is empty. Raises DrillInconclusiveError."""
+        self._file = file
+        for chunk in chunks:
+            cancellation.raise_if_cancelled()
+            with temporary_files():
+                file.write(chunk)
+                file.flush()
+        self.size = file.tell()
+
+    def chunks(self) -> Iterator[bytes]:
+        """Its bytes, from the beginning."""
+        self._file.seek(0)
+        while chunk := self._file.read(_PIECE):
+            yield chunk
+
+
+@contextmanager
+def temporary_files() -> Iterator[None]:
+    """Turn a failure of the drill's own files into DrillInconclusiveError."""
+    try:
+        yield
+    except OSError as error:
+        why = (error.strerror or type(error).__name__).lower()
+        raise DrillInconclusiveError("write the drill's temporary files", why, hint=MORE_ROOM) from error

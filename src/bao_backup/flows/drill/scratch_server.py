@@ -1,0 +1,172 @@
+"""The server of a drill, from its first start until it serves the backup's data.
+
+Loads a backup into an isolated server, for people and programs to read. It reaches no verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from typing import IO
+
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.drill.canary import LocatedCanary
+from bao_backup.core.errors.drill import DrillFailedError, DrillInconclusiveError
+from bao_backup.core.server.nodes import NodeState
+from bao_backup.core.snapshot.record_comparison import RecordComparison, compare_records
+from bao_backup.core.snapshot.records import read_records
+from bao_backup.core.text import count_in_words, size_in_words
+from bao_backup.flows.drill.resealed_copy import MORE_ROOM, PreparedCopy, SnapshotCopy
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports.drill import IsolatedServer, ServerSetup
+
+#: Seconds between two checks of the server, and the timeout for each change of its state.
+LOOK, LONGEST = 0.2, 600.0
+#: The room that a server needs: so many times the size of the snapshot, and its own files.
+_TIMES_THE_SIZE, _OWN_FILES = 4, 64 << 20
+
+
+class RestoredServer:
+    """The steps of a drill on its server, in order.
+
+    Only `load` and `unseal` raise DrillFailedError, since a real restore needs no more than these. Every
+    other failure is a DrillInconclusiveError.
+    """
+
+    def __init__(self, server: IsolatedServer, setup: ServerSetup, context: RunContext) -> None:
+        self._server = server
+        self._setup = setup
+        self._context = context
+        self._first_key = b""
+        self._size = 0
+
+    def start_empty(self) -> bytes:
+        """Start the server with no data, and return its unseal key."""
+        with self._watched():
+            self._server.start()
+            self._first_key = self._setup.initialise()
+            self._wait_for("become active", NodeState.ACTIVE)
+        return self._first_key
+
+    def load(self, chunks: Iterator[bytes], size: int) -> None:
+        """Load a snapshot, and wait until the server has applied it."""
+        self._size = size
+        with self._watched(restoring=True):
+            self._setup.load(chunks, size)
+            # The snapshot has other keys than the server, which seals itself as soon as it has the data.
+            self._wait_for("apply the backup", NodeState.SEALED)
+            # It also seals itself if it fails to write the data. Then its first key still fits.
+            try:
+                self._setup.unseal(self._first_key)
+            except DrillFailedError:
+                return
+            raise DrillFailedError(
+                "load the backup into the drill's server", "the server did not apply the backup"
+            )
+
+    def unseal(self, key: bytes) -> None:
+        """Start the server again with the backup's data, and unseal it."""
+        with self._watched(restoring=True):
+            self._server.start()  # until then, it remembers its first keys
+            self._wait_for("start with the backup's data", NodeState.SEALED)
+            self._setup.unseal(key)
+            self._wait_for("become active with the backup's data", NodeState.ACTIVE)
+
+    def log_in(self, copy: PreparedCopy) -> None:
+        """Log in, and open the namespaces that are locked or sealed."""
+        with self._watched():
+            self._setup.log_in(copy.key)
+            for path in sorted({*copy.namespace_keys, *copy.survey.locked}):  # parents first
+                if path in copy.namespace_keys:
+                    self._setup.unseal_namespace(path, copy.namespace_keys[path])
+                if path in copy.survey.locked:
+                    self._setup.unlock_namespace(path)
+
+    def snapshot(self) -> bytes:
+        """The snapshot of a server without data, which is small."""
+        with self._watched(), closing(self._setup.snapshot()) as stream:
+            return b"".join(stream)
+
+    def compare(self, copy: SnapshotCopy) -> RecordComparison:
+        """Compare the server's records with those that it loaded."""
+        with self._watched(), closing(self._setup.snapshot()) as stream:
+            compared = compare_records(read_records(stream), read_records(copy.chunks()))
+        # The backup has these records, and no list of what servers delete on purpose is complete.
+        doing, hint = (
+            "compare the restored server with the backup",
+            "find out why the server dropped the records",
+        )
+        if compared.lasting_lost:
+            lost = count_in_words(compared.lasting_lost, "record")
+            why = f"the server lost {lost} of secret engines and auth methods; it holds {compared.describe()}"
+            raise DrillInconclusiveError(doing, why, hint=hint, details=self._server.read_log())
+        # A server writes a few of them again, such as keys that it rotates. All others may have expired.
+        if 2 * compared.lasting_held < compared.lasting:
+            raise DrillInconclusiveError(doing, f"the server holds only {compared.describe()}", hint=hint)
+        return compared
+
+    def ask_mounts(self, mounts: Iterable[Mount]) -> dict[Mount, str]:
+        """The mounts that the server does not serve, with its answers."""
+        with self._watched():
+            return {mount: refusal for mount in mounts if (refusal := self._setup.ask_mount(mount))}
+
+    def check_canary(self, canary: LocatedCanary) -> None:
+        """Read a secret. Raises CanaryError if it is missing or differs."""
+        with self._watched():
+            canary.check(self._setup.read_secret(canary.mount, canary.name))
+
+    @contextmanager
+    def _watched(self, *, restoring: bool = False) -> Iterator[None]:
+        """Stop the server at a cancellation, and give a failure its cause and the server's log."""
+        cancellation = self._context.cancellation
+        try:
+            with cancellation.closing(self._server.stop):
+                cancellation.raise_if_cancelled()
+                yield
+        except (DrillFailedError, DrillInconclusiveError) as error:
+            cancellation.raise_if_cancelled()
+            trouble = self._server.trouble(failed=True)
+            refused = not trouble.of_machine if trouble else isinstance(error, DrillFailedError)
+            why, log = trouble.why if trouble else error.why, self._server.read_log()
+            # On a full disk, the server cannot even log the cause.
+            if (free := self._server.free_bytes()) < _TIMES_THE_SIZE * self._size + _OWN_FILES:
+                why = f"{why}; its folder has only {size_in_words(free)} free"
+                raise DrillInconclusiveError(error.doing, why, hint=MORE_ROOM, details=log) from error
+            kind = DrillFailedError if restoring and refused else DrillInconclusiveError
+            raise kind(error.doing, why, details=log) from error
+
+    def _wait_for(self, doing: str, state: NodeState) -> None:
+        clock = self._context.clock
+        until = clock.monotonic() + LONGEST
+        while (found := self._setup.state()) is not state:
+            if self._server.trouble(failed=False) or clock.monotonic() > until:
+                why = f"after {LONGEST:g} s, the server is still {found}"
+                raise DrillInconclusiveError(f"wait for the drill's server to {doing}", why)
+            self._context.cancellation.wait(LOOK)
+
+
+def load_for_browsing(
+    server: RestoredServer, prepared: PreparedCopy, scratch: IO[bytes], context: RunContext
+) -> None:
+    """Start the server with the backup's data, and log in. `scratch` is an empty temporary file.
+
+    Raises DrillInconclusiveError, also if the server refuses the backup: only a drill finds out why.
+    """
+
+    def step(name: str) -> None:
+        context.reporter.report(name)
+        context.reporter.waiting("the throwaway server")
+
+    try:
+        step("start an empty, network-isolated server")
+        server.start_empty()
+        step("load the backup")
+        copy = SnapshotCopy(scratch, prepared.archive.chunks, context.cancellation)
+        server.load(copy.chunks(), copy.size)
+        step("start again, unseal, and wait for a leader")
+        server.unseal(prepared.key)
+    except DrillFailedError as error:
+        hint = "to find out whether the backup is the cause, run bao-backup drill"
+        raise DrillInconclusiveError(error.doing, error.why, hint=hint, details=error.details) from error
+    server.log_in(prepared)
+    context.cancellation.raise_if_cancelled()

@@ -1,0 +1,151 @@
+"""Tracks the leader of the cluster during a restore, and finds it again when it changes.
+
+The login of a restore: shared by all steps, renewed if necessary, and revoked at the end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from math import inf
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.server import LeaderError, LeaderLostError
+from bao_backup.core.restore.preconditions import no_leader_error
+from bao_backup.core.restore.settling import HealthSample
+from bao_backup.core.server.nodes import Leader
+from bao_backup.flows.leader import LeaderRetryPolicy, wait_for_leader
+from bao_backup.flows.run_context import RunContext
+from bao_backup.ports import Bao
+
+T = TypeVar("T")
+GIB = 1024**3
+
+#: A step needs at most so many uses of a token: write a marker, send the snapshot, look the token up.
+LEAST_USES = 3
+
+
+class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
+    """How often and how long a restore retries, in seconds. The run's deadline limits everything."""
+
+    #: New servers get no leader by waiting. But a load balancer may have picked one replaced node.
+    uninitialized_wait: float = 10.0
+    #: For each step before the submission.
+    attempts: int = 3
+    #: The time to wait for a settled leader after the submission: a minimum, and more for each GiB of the
+    #: state. A slow disk needs much more than the idle machine of docs/explanation/benchmarks.md.
+    settle_wait: float = 600.0
+    settle_wait_per_gib: float = 300.0
+    #: The time for new nodes to join a restored leader, with `settle_wait_per_gib` on top. With an automatic
+    #: seal it is shorter, since a node may stay sealed until the leader is restarted.
+    join_wait: float = 90.0
+    automatic_join_wait: float = 15.0
+
+    def joining(self, size: int, *, automatic: bool) -> float:
+        """The time to wait for new nodes to join, from the size of the snapshot's state in bytes."""
+        least = self.automatic_join_wait if automatic else self.join_wait
+        return least + self.settle_wait_per_gib * size / GIB
+
+    def settling(self, size: int) -> float:
+        """The time to wait for a settled leader, from the size of the snapshot's state in bytes."""
+        return self.settle_wait + self.settle_wait_per_gib * (size // GIB)
+
+
+class RestoreServer:
+    """The cluster of a restore, with its leader and the login.
+
+    Attributes:
+        bao: the cluster.
+        login: the login to it.
+        retry_policy: how often and how long to try.
+    """
+
+    def __init__(self, bao: Bao, context: RunContext, retry_policy: RestoreRetryPolicy) -> None:
+        self.bao = bao
+        self.login = RestoreLogin(bao)
+        self.retry_policy = retry_policy
+        self._context = context
+        self._leader: Leader | None = None
+
+    def find_leader(self) -> Leader:
+        """Wait for a leader. If a person must act, the LeaderError says what to do."""
+        policy = self.retry_policy
+        if self._leader is not None:  # then the addresses are right, and the cluster exists
+            policy = replace(policy, refused_wait=inf, uninitialized_wait=inf)
+        try:
+            leader = wait_for_leader(self.bao, self._context, policy, advise=self._advise, known=self._leader)
+        except LeaderError as error:
+            raise no_leader_error(self.bao.nodes(), error) from error
+        self._leader = leader
+        return leader
+
+    def _advise(self, error: LeaderError) -> str:
+        """What a person must do. For new servers, that is another restore."""
+        if self._leader is None and error.uninitialized:
+            return no_leader_error(self.bao.nodes(), error).hint
+        return error.hint
+
+    def sample(self) -> HealthSample:
+        """The state of each node now."""
+        return HealthSample(nodes=self.bao.nodes())
+
+    def retry(self, act: Callable[[], T]) -> T:
+        """Return the result of `act`. Call it again if the leader was lost: it must not change anything."""
+        attempts = 1
+        while True:
+            try:
+                return act()
+            except LeaderLostError as error:
+                if attempts >= self.retry_policy.attempts:
+                    raise
+                self._context.reporter.report(f"the leader was lost ({error.why}); looking for it again")
+                attempts += 1
+                self._context.cancellation.wait(self.retry_policy.pause)
+
+
+class RestoreLogin:
+    """Logs in only if necessary: some credentials work only once, and the safety backup uses the same login.
+
+    Args:
+        bao: the cluster that is logged in to.
+    """
+
+    def __init__(self, bao: Bao) -> None:
+        self._bao = bao
+        self._logged_in = False
+
+    def ensure(self, leader: Leader) -> None:
+        """Log in, unless the earlier login is still valid for the next step, or its state is unknown.
+
+        After an error, the earlier login stays. Raises LoginError, LeaderLostError.
+        """
+        if self._logged_in:
+            facts = self._bao.login_facts(leader)
+            spent = facts.uses_left is not None and facts.uses_left < LEAST_USES
+            if facts.known is not False and not spent:
+                return
+        self._bao.login(leader)
+        self._logged_in = True
+
+    def forget(self) -> None:
+        """Drop the login without revoking it, because the server is sealed."""
+        self._logged_in = False
+
+    def release(self, *, may_be_gone: bool) -> str:
+        """Revoke the token. Returns the reason of a failure, or "".
+
+        Args:
+            may_be_gone: a snapshot was sent. Then an unknown token is not a failure.
+        """
+        if not self._logged_in:
+            return ""
+        self._logged_in = False
+        try:
+            leader = self._bao.find_leader()
+            if not may_be_gone or self._bao.login_facts(leader).known is not False:
+                self._bao.revoke(leader)
+        except BaoBackupError as error:
+            return error.why
+        return ""

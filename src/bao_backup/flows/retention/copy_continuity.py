@@ -1,0 +1,121 @@
+"""Marks a copy that does not continue the backups in its new target.
+
+The source may not know of the break: it may have been emptied, or never had the backups before it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import cached_property
+
+from msgspec.structs import replace
+
+from bao_backup.core.attestations.statement import PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import age_order
+from bao_backup.core.catalog.names import KINDS_BY_NAME
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.retention.continuity import Break, Mark, break_of, is_explained
+from bao_backup.flows.retention.continuity import compare_pair, compare_with_predecessors, write_mark
+from bao_backup.flows.retention.holds import acceptances_in, known_breaks
+from bao_backup.flows.storage.read import read_receipt
+from bao_backup.ports import Reporter, Store
+
+
+class Arrivals:
+    """Follows the copies that arrive in one target during one run.
+
+    Args:
+        store: the target.
+        prefix: the cluster's folder.
+        backups: what it holds so far, newest first.
+        percent: the share of its entries that a mount may lose.
+        trusted: with any key here, only what one of them signed counts.
+        reporter: of the run.
+        authority: another target whose acceptances count here: the primary one.
+    """
+
+    def __init__(
+        self,
+        store: Store,
+        prefix: str,
+        backups: Iterable[StoredBackup],
+        percent: int,
+        trusted: Sequence[PublicKey],
+        reporter: Reporter,
+        authority: Store | None = None,
+    ) -> None:
+        self._store = store
+        self._prefix = prefix
+        self._backups = list(backups)
+        self._were_there = {backup.key for backup in self._backups}
+        self._percent = percent
+        self._trusted = trusted
+        self._reporter = reporter
+        self._authority = authority
+        #: The marks that came or were written during this run.
+        self._new_breaks: list[Break] = []
+
+    def missing_marks(self, receipt: Receipt) -> list[Mark]:
+        """The marks that this backup needs here: none for an event that is marked or accepted already.
+
+        Raises StorageError.
+        """
+        try:
+            found = compare_with_predecessors(
+                self._store, receipt, self._backups, self._percent, self._trusted
+            )
+        except ObjectArchivedError as error:  # retention keeps a backup whose receipt it cannot read
+            self._reporter.report(f"{receipt.key} was not compared with the previous backup: {error.why}")
+            return []
+        return self._unexplained(receipt.key, found.marks)
+
+    def admit(self, copy: StoredBackup, receipt: Receipt, marks: Iterable[Break]) -> None:
+        """Judge a copy that has all but its `receipt`, and brought these marks along. Raises StorageError."""
+        self._new_breaks += marks
+        self._mark(receipt, self.missing_marks(receipt))
+        if (successor := self._successor_of(copy, receipt)) is not None:
+            found = compare_pair(receipt, successor, self._percent)
+            self._mark(successor, self._unexplained(successor.key, found.marks))
+        arrived = replace(
+            copy, key=receipt.key, size=receipt.size, shrunk=False, forked=False, attestations=()
+        )
+        others = (backup for backup in self._backups if backup.key != arrived.key)
+        self._backups = sorted((arrived, *others), key=age_order, reverse=True)
+
+    def _successor_of(self, copy: StoredBackup, receipt: Receipt) -> Receipt | None:
+        """The next backup of the same cluster, if it was here first, and so was never compared with this one.
+
+        That is the primary target's first backup after an outage, or after it was emptied.
+        """
+        later = [backup for backup in good_backups(self._backups) if backup.taken > copy.taken]
+        if not later or later[-1].key not in self._were_there or copy.kind in KINDS_BY_NAME:
+            return None
+        try:
+            successor = read_receipt(self._store, later[-1].key)
+        except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+            return None  # it justifies no deletion
+        if receipt.taken is None or successor.taken is None or successor.taken < receipt.taken:
+            return None
+        return successor if successor.cluster.id == receipt.cluster.id and not receipt.moved else None
+
+    def _unexplained(self, key: str, marks: Sequence[Mark]) -> list[Mark]:
+        known = [*self._earlier_breaks, *self._new_breaks] if marks else []
+        return [mark for mark in marks if not is_explained(break_of(key, mark), known, self._percent)]
+
+    def _mark(self, receipt: Receipt, marks: Iterable[Mark]) -> None:
+        for mark in marks:
+            write_mark(self._store, receipt.key, receipt.sha256, mark)
+            self._new_breaks.append(break_of(receipt.key, mark))
+
+    @cached_property
+    def _earlier_breaks(self) -> list[Break]:
+        known = known_breaks(self._store, self._prefix, self._backups, self._trusted)
+        if self._authority is not None:
+            known += (
+                accepted.what for accepted in acceptances_in(self._authority, self._prefix, self._trusted)
+            )
+        return known

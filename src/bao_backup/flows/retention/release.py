@@ -1,0 +1,323 @@
+"""Ends a hold, leaves a trace of that, and repeats it in a second target.
+
+Accepts a loss or a fork in every target that has marked it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from bao_backup import __version__
+from bao_backup.core.attestations.statement import (
+    MAXIMUM_ATTESTATION_SIZE,
+    AttestationKind,
+    PublicKey,
+    SigningKey,
+)
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import (
+    AttestationName,
+    attestation_key,
+    beside,
+    named_statements,
+    plain_key,
+)
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectExistsError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageError,
+    StorageFullError,
+)
+from bao_backup.core.errors.verification import UntrustedBackupError, VerificationError
+from bao_backup.core.retention.continuity import break_of, is_explained, is_same_event
+from bao_backup.core.retention.holds import MARKS, RELEASES, EndedMark, ReleasedBackup
+from bao_backup.flows.attestations.statements import attest, read_statement
+from bao_backup.flows.retention.holds import (
+    acceptances_in,
+    breaks_of,
+    digest_of,
+    marks_of,
+    read_break,
+    read_mark,
+    still_there,
+)
+from bao_backup.flows.retention.pins import delete_mark
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable, read_receipt, read_small
+from bao_backup.ports import Store
+
+_COMMANDS = {AttestationKind.ACCEPTED: "accept", AttestationKind.UNPINNED: "unpin"}
+
+
+def release(
+    store: Store,
+    backup: StoredBackup,
+    kind: AttestationKind,
+    *,
+    by: str,
+    reason: str,
+    now: datetime,
+    signing_key: SigningKey | None = None,
+    pruner: Callable[[], Store] | None = None,
+) -> str:
+    """Record who ends the backup's marks of this kind and why, and delete them.
+
+    Returns a warning if the store refuses the record: who may only delete can still end a hold, and a hold
+    must not keep a full disk full. `pruner` opens the store with the credentials that may delete, in case
+    those of `store` may not. Raises StorageError.
+    """
+    marks = []
+    for name in named_statements(backup.attestations, RELEASES[kind]):
+        key, hold = attestation_key(*name), read_mark(store, name)
+        digest = ""
+        with suppress(ObjectArchivedError):  # an archived pin can end, too
+            digest = digest_of(store, key) or ""
+        ended = EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}")
+        if name.what in MARKS and (found := read_break(store, name)):
+            ended = replace(ended, previous=found.previous, areas=break_of(backup.key, found).areas)
+        marks.append(ended)
+    released = ReleasedBackup(
+        time=now, by=by, reason=reason, marks=tuple(marks), tool=f"bao-backup {__version__}"
+    )
+    warning = ""
+    try:
+        _record(store, backup, kind, released, signing_key)
+    except (StorageDeniedError, StorageFullError) as error:
+        warning = f"this change was not recorded, so reports and copies will not reflect it: {error.why}"
+    for mark in marks:
+        try:
+            _delete(store, kind, mark.key)
+        except StorageDeniedError:
+            if pruner is None:
+                raise
+            _delete(pruner(), kind, mark.key)
+    return warning
+
+
+def _delete(store: Store, kind: AttestationKind, key: str) -> None:
+    if kind is AttestationKind.ACCEPTED:
+        delete_mark(store, key)
+    else:
+        store.delete(key)  # a pin stays as long as its holds do
+
+
+def _record(
+    store: Store,
+    backup: StoredBackup,
+    kind: AttestationKind,
+    released: ReleasedBackup,
+    key: SigningKey | None,
+) -> None:
+    try:
+        sha256 = read_receipt(store, backup.key).sha256
+    except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
+        sha256 = ""  # a hold outlasts the loss of the receipt
+    # Names have whole seconds, and an earlier release keeps its own.
+    taken = {name.moment for name in named_statements(backup.attestations, {kind})}
+    while released.time.replace(microsecond=0) in taken:
+        released = replace(released, time=released.time + timedelta(seconds=1))
+    attest(store, kind, backup.key, sha256, released, key)
+
+
+def pass_on_releases(
+    source: Store,
+    second: Store,
+    copies: Sequence[StoredBackup],
+    trusted: Sequence[PublicKey],
+    context: RunContext,
+) -> Iterator[str]:
+    """Delete the marks in `second` that somebody ended in `source`. Yields a warning if that fails.
+
+    The first target may have deleted the backup since. A pin that only the second target has stays. With
+    `trusted` keys, one of them must have signed the release. Raises StorageError if the LIST fails.
+    """
+    held = {plain_key(copy.key): copy.key for copy in copies if copy.marked or copy.pinned_until is not None}
+    if not held:
+        return
+    listed = source.list(min(held).rpartition("/")[0])
+    for name in named_statements([stored.key for stored in listed], RELEASES):
+        if plain_key(name.backup) not in held:
+            continue
+        context.cancellation.raise_if_cancelled()
+        try:
+            if _pass_on(source, second, name, held[plain_key(name.backup)], trusted):
+                context.reporter.report(f"{name.backup} is {name.what} in {second.location}, too")
+        except (StorageError, VerificationError) as error:
+            yield _not_repeated(name.backup, AttestationKind(name.what), second, error.why)
+
+
+def pass_on_acceptances(
+    source: Store,
+    second: Store,
+    prefix: str,
+    copies: Sequence[StoredBackup],
+    percent: int,
+    trusted: Sequence[PublicKey],
+    context: RunContext,
+) -> Iterator[str]:
+    """End the marks that `second` made by itself for what somebody has accepted in `source`.
+
+    Yields a warning if that fails. Raises StorageError if a target cannot be read.
+    """
+    marked = [copy for copy in copies if copy.marked]
+    acceptances = list(acceptances_in(source, prefix, trusted)) if marked else []
+    for copy in marked if acceptances else ():
+        context.cancellation.raise_if_cancelled()
+        breaks, accepted = list(breaks_of(second, copy)), [acceptance.what for acceptance in acceptances]
+        if not breaks or not all(is_explained(found, accepted, percent) for found in breaks):
+            continue
+        *_, last = (acceptance for acceptance in acceptances if is_same_event(breaks[0], acceptance.what))
+        try:
+            now, kind = context.clock.now(), AttestationKind.ACCEPTED
+            if warning := release(second, copy, kind, by=last.by, reason=last.reason, now=now):
+                yield warning
+        except StorageError as error:
+            yield _not_repeated(copy.key, AttestationKind.ACCEPTED, second, error.why)
+        else:
+            context.reporter.report(f"{copy.key} is accepted in {second.location}, too")
+
+
+def _not_repeated(key: str, kind: AttestationKind, second: Store, why: str) -> str:
+    command = f"bao-backup {_COMMANDS[kind]} {key.rpartition('/')[2]}"
+    return f"{key} is not {kind} in {second.location}: {why}; run `{command}` there"
+
+
+def _pass_on(
+    source: Store, second: Store, name: AttestationName, copy: str, trusted: Sequence[PublicKey]
+) -> bool:
+    marks = marks_of(name, read_statement(source, name, ReleasedBackup).predicate)
+    in_force = still_there(source, marks)
+    ended = still_there(second, (_beside(copy, mark) for mark in marks if mark not in in_force))
+    if not ended:
+        return False
+    signed = read_statement(source, name, ReleasedBackup, trusted).predicate
+    if marks_of(name, signed) != marks:
+        raise UntrustedBackupError(
+            f"read {attestation_key(*name)}", "the attestation changed while it was being read"
+        )
+    _copy(source, second, attestation_key(*name), copy)
+    for mark in ended:
+        second.delete(mark.key)
+        with suppress(ObjectNotFoundError):  # else somebody pinned it again, with the same end
+            _copy(source, second, beside(name.backup, mark.key), copy)
+    return True
+
+
+def _beside(backup: str, mark: EndedMark) -> EndedMark:
+    return replace(mark, key=beside(backup, mark.key))
+
+
+def _copy(source: Store, second: Store, key: str, copy: str) -> None:
+    with suppress(ObjectExistsError):
+        second.create(beside(copy, key), read_small(source, key, MAXIMUM_ATTESTATION_SIZE))
+
+
+def was_released(source: Readable, second: Readable, key: str, there: Sequence[str]) -> bool:
+    """Whether somebody ended this very mark in the second target, which has the statements `there`."""
+    for name in named_statements(there, RELEASES):
+        with suppress(VerificationError, ObjectNotFoundError):
+            marks = marks_of(name, read_statement(second, name, ReleasedBackup).predicate)
+            if still_there(
+                source, (replace(mark, key=key) for mark in marks if mark.key == beside(name.backup, key))
+            ):
+                return True
+    return False
+
+
+class MarkedBackup(NamedTuple):
+    """A backup with a mark in one target."""
+
+    target: str
+    store: Store
+    backup: StoredBackup
+
+    @property
+    def name(self) -> str:
+        """The last part of its key."""
+        return self.backup.key.rpartition("/")[2]
+
+
+class Accepted(NamedTuple):
+    """What `accept` did."""
+
+    ended: list[MarkedBackup]
+    #: The marks that still stand: of other events, or in targets that refused.
+    left: list[MarkedBackup]
+    warnings: list[str]
+
+
+def accept_everywhere(
+    targets: Mapping[str, tuple[Store, Sequence[StoredBackup]]],
+    key: str,
+    percent: int,
+    *,
+    by: str,
+    reason: str,
+    now: datetime,
+    signing_key: SigningKey | None,
+    pruner_of: Callable[[str], Callable[[], Store] | None],
+) -> Accepted:
+    """End the marks on the backup `key`, and those that the same event left on other backups.
+
+    `targets` has the store and the backups of each target, the primary one first. `pruner_of` gives the
+    `pruner` of `release` for a target. Raises ConfigurationError if no target has marked that backup, and
+    StorageError if the first one that has refuses.
+    """
+    marked = [
+        MarkedBackup(target, store, backup)
+        for target, (store, backups) in targets.items()
+        for backup in backups
+        if backup.marked
+    ]
+    named = [entry for entry in marked if plain_key(entry.backup.key) == plain_key(key)]
+    if not named:
+        hint = f"marked: {', '.join(names_of(marked))}" if marked else "no backup is marked"
+        raise ConfigurationError(f"accept {key}", "the backup is not marked as shrunk or forked", hint=hint)
+    events = [found for entry in named for found in breaks_of(entry.store, entry.backup)]
+    done = Accepted([], [], [])
+    for entry in (*named, *(entry for entry in marked if entry not in named)):
+        try:
+            if entry not in named and not all(
+                is_explained(found, events, percent) for found in breaks_of(entry.store, entry.backup)
+            ):
+                done.left.append(entry)
+                continue
+            kind = AttestationKind.ACCEPTED
+            warning = release(
+                entry.store,
+                entry.backup,
+                kind,
+                by=by,
+                reason=reason,
+                now=now,
+                signing_key=signing_key,
+                pruner=pruner_of(entry.target),
+            )
+        except StorageError as error:
+            if not done.ended:
+                raise
+            done.left.append(entry)
+            done.warnings.append(
+                f"{entry.name} is still marked in the target {entry.target}: {error.why}; "
+                "run accept again with credentials that can delete the mark there"
+            )
+        else:
+            done.ended.append(entry)
+            done.warnings.extend(filter(None, [warning]))
+    return done
+
+
+def names_of(marked: Sequence[MarkedBackup]) -> list[str]:
+    """Each backup once, by its name in the first target that has marked it."""
+    names: dict[str, str] = {}
+    for entry in marked:
+        names.setdefault(plain_key(entry.backup.key), entry.name)
+    return list(names.values())

@@ -1,0 +1,139 @@
+"""Reads what a backup holds beside its items: its mounts, namespaces, audit devices and areas."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import msgspec
+
+from bao_backup.core.barrier.keyring import Keyrings
+from bao_backup.core.barrier.mounts import Mount, MountCollector, decompress
+from bao_backup.core.barrier.record_forms import Form, form_of
+from bao_backup.core.barrier.sealed import namespace_prefix
+from bao_backup.core.secrets.areas import PRESET, Area, area_in_mount, area_in_namespace, members_of
+from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.flows.secrets.spill import Sorter
+
+_AUDIT_TABLES = ("core/audit", "core/local-audit")
+_AUDIT = Area("sys/audit/", "the audit devices")
+
+
+class AuditDevice(msgspec.Struct):
+    """An entry of the table of audit devices."""
+
+    path: str
+    type: str
+    description: str = ""
+    options: dict[str, Any] | None = None
+    local: bool = False
+
+
+class _AuditTable(msgspec.Struct):
+    entries: list[AuditDevice] | None
+
+
+class AreaKey(NamedTuple):
+    """Identifies an area in every backup, also after its mount was moved."""
+
+    #: The storage folder of its mount, or else of its namespace.
+    folder: bytes
+    path: str
+
+
+@dataclass
+class AreaSummary:
+    """What one backup holds in an area."""
+
+    namespace: str
+    #: Without the namespace.
+    path: str
+    title: str
+    mount: Mount | None
+    #: Its records, or the entities or groups in them. Presets do not count.
+    count: int = 0
+    #: The sum of the digests of its members, except those that logins made.
+    digest: int = 0
+
+
+class AreaReader:
+    """Takes records in any order, and keeps a summary for each area.
+
+    Attributes:
+        areas: the summaries.
+        audit_devices: by their namespaces and their paths in the API.
+        lacks_audit_devices: whether a table of them could not be read. It is then an area.
+    """
+
+    def __init__(self, keyrings: Keyrings, mounts: MountCollector, gaps: Gaps) -> None:
+        self._keyrings, self._gaps = keyrings, gaps
+        self._namespaces = {
+            folder: path for path, folder in mounts.namespaces.items() if path not in gaps.closed
+        }
+        self._from_logins = Sorter(keyrings.aes)
+        self.areas: dict[AreaKey, AreaSummary] = {}
+        self.audit_devices: dict[tuple[str, str], AuditDevice] = {}
+        self.lacks_audit_devices = False
+
+    def take(self, mount: Mount | None, path: bytes, value: bytes) -> None:
+        """Read a record that is no item. `mount`: the engine or auth method that it belongs to."""
+        folder = mount.engine_folder if mount else namespace_prefix(path)
+        namespace = mount.namespace if mount else self._namespaces.get(folder)
+        if namespace is None:  # sealed, or deleted
+            return
+        name = path.removeprefix(mount.folder if mount else folder).decode("utf-8", "replace")
+        area = area_in_mount(mount, name) if mount else area_in_namespace(name)
+        if mount is None and name in _AUDIT_TABLES:
+            area = None if self._take_audit_table(namespace, self._open(path, value)) else _AUDIT
+        if area is None:
+            return
+        key = AreaKey(folder, area.path)
+        for member in members_of(area, self._open(path, value)):
+            summary = self.areas.setdefault(
+                key, AreaSummary(namespace, (mount.path if mount else "") + area.path, area.title, mount)
+            )
+            summary.count += name not in PRESET
+            digest = hashlib.sha256(b"%b\0%b" % (name.encode(), member.content)).digest()
+            if member.from_login:
+                self._from_logins.add(digest, msgspec.msgpack.encode(key))
+            else:
+                summary.digest += int.from_bytes(digest, "big")
+
+    def changed_in(self, newer: AreaReader) -> set[AreaKey]:
+        """The areas that a newer backup has otherwise."""
+        changed = {
+            key for key in self.areas.keys() | newer.areas.keys() if self._digest(key) != newer._digest(key)
+        }
+        return changed | set(self._lost_in(newer))
+
+    def _digest(self, key: AreaKey) -> int:
+        return self.areas[key].digest if key in self.areas else 0
+
+    def _lost_in(self, newer: AreaReader) -> Iterator[AreaKey]:
+        """The area of each member that a login made, and that the newer backup lacks."""
+        kept = (digest for digest, _ in newer._from_logins)
+        candidate = next(kept, None)
+        for digest, key in self._from_logins:
+            while candidate is not None and candidate < digest:
+                candidate = next(kept, None)
+            if candidate != digest:
+                yield msgspec.msgpack.decode(key, type=AreaKey)
+
+    def _take_audit_table(self, namespace: str, text: bytes) -> bool:
+        """Returns whether the table has the known form."""
+        try:
+            devices = msgspec.json.decode(text, type=_AuditTable).entries or []
+        except (ValueError, RecursionError):
+            self.lacks_audit_devices = True
+            return False
+        self.audit_devices |= {(namespace, _AUDIT.path + device.path): device for device in devices}
+        return True
+
+    def _open(self, path: bytes, value: bytes) -> bytes:
+        """The plain value. If there is none, the stored one: equal bytes still mean equal content."""
+        text = self._keyrings.decrypt(path, value)
+        if text is None and form_of(path, value) is Form.BARRIER:
+            self._gaps.add(path, value)
+        return value if text is None else decompress(text)

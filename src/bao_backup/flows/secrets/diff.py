@@ -1,0 +1,351 @@
+"""Compares the secrets of two stored backups: both are read side by side, sorted by storage path."""
+
+from __future__ import annotations
+
+import hashlib
+import re
+from collections import Counter
+from collections.abc import Iterator
+from enum import StrEnum
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+import msgspec
+
+from bao_backup.core.barrier.keyring import Keyrings
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.secrets.api_paths import api_name, has_names, named_prefix, named_records
+from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.kv import METADATA, SALT, VERSIONS, Stock, VersionState, read_data, version_path
+from bao_backup.core.secrets.policies import INTERNAL_POLICIES
+from bao_backup.flows.barrier.entries import BEHIND_ALL, read_until
+from bao_backup.flows.secrets.areas import AreaReader
+from bao_backup.flows.secrets.get import (
+    is_below,
+    read_mounts,
+    read_policy_value,
+    read_secret_metadata,
+    read_value,
+)
+from bao_backup.flows.secrets.spill import Repeatable, Sorter
+from bao_backup.flows.verify.source import SnapshotSource
+
+_ENGINE = re.compile(rb"(?:namespaces/[0-9a-f-]{36}/)?(?:(?:logical|auth)/[0-9a-f-]{36}|sys/policy)/")
+#: The first storage path after all engines and policies.
+_BEHIND_POLICIES = b"sys/policy0"
+#: The parts of a difference while it is sorted.
+_SUMMARIES, _OLD_VALUE, _NEW_VALUE = b"s", b"o", b"n"
+
+
+class Change(StrEnum):
+    """The change of a secret between two backups."""
+
+    ADDED = "added"
+    REMOVED = "removed"
+    CHANGED = "changed"
+    #: The same secret under another path: its engine was moved.
+    MOVED = "moved"
+
+
+class SecretSummary(NamedTuple):
+    """One secret of one backup, without its value."""
+
+    #: The storage path of the secret. It is the same in both backups.
+    place: bytes
+    mount: Mount
+    name: str
+    #: 0 for an engine without versions.
+    version: int
+    #: Equal secrets have equal digests. None if the record cannot be read.
+    digest: bytes | None
+    #: The current version. None for an engine without versions.
+    state: VersionState | None = None
+
+    @property
+    def path(self) -> str:
+        """Its path with namespace and engine."""
+        return self.mount.full_path + self.name
+
+    @property
+    def is_opaque(self) -> bool:
+        """Whether it is a key, CA, connection or role. Its record may hold a private key, and never shows."""
+        return bool(named_records(self.mount))
+
+    def is_below(self, folder: str) -> bool:
+        """Whether it is below a path, which may be written with or without its namespace."""
+        return is_below(self.path, folder) or is_below(self.mount.path + self.name, folder)
+
+
+class CurrentValue(NamedTuple):
+    """The current value of a secret."""
+
+    stock: Stock
+    #: Empty unless values were asked for.
+    fields: dict[str, Any]
+
+
+class Difference(NamedTuple):
+    """A secret that differs between two backups."""
+
+    change: Change
+    old: SecretSummary | None
+    new: SecretSummary | None
+    old_value: CurrentValue = CurrentValue(Stock.MISSING, {})
+    new_value: CurrentValue = CurrentValue(Stock.MISSING, {})
+
+    @property
+    def secret(self) -> SecretSummary:
+        """The secret as it was last seen."""
+        found = self.new or self.old
+        assert found is not None  # noqa: S101 - a difference has at least one side
+        return found
+
+    @property
+    def order(self) -> bytes:
+        """The sort key: namespace and path. A path of a replaced engine is first removed, then added."""
+        secret = self.secret
+        return f"{secret.mount.namespace}\0{secret.path}\0{self.new is not None:d}".encode() + secret.place
+
+
+_DIFFERENCE = msgspec.msgpack.Decoder(tuple[Change, SecretSummary | None, SecretSummary | None])
+_VALUE = msgspec.msgpack.Decoder(tuple[Stock, bytes])
+
+
+class ComparedBackup:
+    """One side of a comparison.
+
+    Attributes:
+        collector: its mounts and namespaces.
+        mounts: the engines and auth methods of its open namespaces, by their folders.
+        compared: the mounts whose items have names, and its policies, by their folders.
+        gaps: what could not be read so far.
+        rest: all that is no item. It is complete after `summaries`.
+    """
+
+    def __init__(self, source: SnapshotSource, keyrings: Keyrings) -> None:
+        self._source = source
+        self.gaps = Gaps()
+        found = read_mounts(source, keyrings, everywhere=True, gaps=self.gaps)
+        self.collector = found
+        self.mounts = {mount.engine_folder: mount for mount in (*found.mounts, *found.auth_mounts)}
+        self.rest = AreaReader(keyrings, found, self.gaps)
+        self._lacks_mounts = bool(self.gaps.damaged or self.gaps.wrapped or self.gaps.unknown)
+        self._keyrings = keyrings
+        self.aes = keyrings.aes
+        engines = filter(has_names, (*self.mounts.values(), *found.policy_mounts))
+        self.compared = {mount.engine_folder: mount for mount in engines}
+        #: Folder of a versioned engine -> its salt, once it was read.
+        self._salts: dict[bytes, bytes] = {}
+        #: By the same folders: the versions that the metadata lists, less those that could be decrypted.
+        self.lacking = Counter[bytes]()
+
+    def may_hide(self, mount: Mount) -> bool:
+        """Whether it may have this engine of the other backup where it cannot be read."""
+        unknown = self._lacks_mounts and mount.engine_folder not in self.compared
+        return unknown or mount.namespace.startswith(tuple(self.gaps.closed))
+
+    def may_hide_in(self, namespace: str) -> bool:
+        """Whether it may have a mount in this namespace that cannot be read."""
+        return self._lacks_mounts or namespace.startswith(tuple(self.gaps.closed))
+
+    def summaries(self) -> Iterator[SecretSummary]:
+        """Every secret, policy, key, CA, connection and role. Call it once: it also fills `rest`."""
+        return self._summaries(self.rest)
+
+    def summaries_again(self) -> Iterator[SecretSummary]:
+        """As `summaries`, without counting any gap twice."""
+        counted, self.gaps = self.gaps, Gaps()
+        try:
+            yield from self._summaries(None)
+        finally:
+            self.gaps = counted
+
+    def _summaries(self, rest: AreaReader | None) -> Iterator[SecretSummary]:
+        engine, mount, summarise = b"", None, self._summarise
+        for path, value in read_until(self._source, BEHIND_ALL if rest else _BEHIND_POLICIES):
+            if not engine or not path.startswith(engine):
+                engine = engine_folder_of(path)
+                mount = self.compared.get(engine)
+                summarise = self._summarise_named if mount and named_records(mount) else self._summarise
+            summary = None if mount is None else summarise(mount, path, value)
+            if summary is not None:
+                yield summary
+            elif rest:
+                rest.take(self.mounts.get(engine), path, value)
+
+    def read_values(self, wanted: Sorter, *, keep: bool) -> Iterator[tuple[bytes, bytes]]:
+        """For each storage path in `wanted` that has a record: its label there, and the encoded value.
+
+        Without `keep`, the value only says whether it can be read.
+        """
+        if not len(wanted):
+            return
+        records, path, value = read_until(self._source, _BEHIND_POLICIES), b"", b""
+        for place, label in wanted:
+            while path < place:
+                path, value = next(records, (_BEHIND_POLICIES, b""))
+            if path == place:
+                data = self._read_value(path, value)
+                fields = msgspec.json.encode(data) if keep and data else b"{}"
+                yield label, msgspec.msgpack.encode((Stock.of(data), fields))
+
+    def _read_value(self, path: bytes, value: bytes) -> dict[str, Any] | None:
+        mount = self.compared[engine_folder_of(path)]
+        if mount.is_policies:
+            return read_policy_value(self._keyrings, (path, value), Gaps())
+        versioned = mount.unversioned_name(path) is None
+        return read_value(self._keyrings, (path, value), Gaps(), versioned=versioned)
+
+    def _summarise(self, mount: Mount, path: bytes, value: bytes) -> SecretSummary | None:
+        name = mount.unversioned_name(path)
+        if name is not None and mount.is_policies:
+            if name in INTERNAL_POLICIES:
+                return None
+            # Its record has the time of the last write, too.
+            fields = read_policy_value(self._keyrings, (path, value), self.gaps)
+            digest = None if fields is None else hashlib.sha256(msgspec.json.encode(fields)).digest()
+            return SecretSummary(path, mount, name, 0, digest)
+        if name is not None:
+            text = self.gaps.decrypt(self._keyrings, path, value)
+            return SecretSummary(
+                path, mount, name, 0, None if text is None else hashlib.sha256(text).digest()
+            )
+        place = path.removeprefix(mount.folder)
+        if place.startswith(METADATA):
+            metadata = read_secret_metadata(self._keyrings, path, value, self.gaps)
+            if metadata is None:
+                return SecretSummary(path, mount, "", 0, None)
+            self.lacking[mount.folder] += sum(not each.destroyed for each in metadata.versions)
+            digest = hashlib.sha256(self._keyrings.decrypt(path, value) or b"").digest()
+            return SecretSummary(path, mount, metadata.name, metadata.current, digest, metadata.find(0))
+        if place == SALT:
+            self._salts[mount.folder] = self.gaps.decrypt(self._keyrings, path, value) or b""
+        elif place.startswith(VERSIONS):  # equal metadata does not show that the values can be read
+            self.lacking[mount.folder] -= self.gaps.decrypt(self._keyrings, path, value) is not None
+        return None
+
+    def _summarise_named(self, mount: Mount, path: bytes, value: bytes) -> SecretSummary | None:
+        if (prefix := named_prefix(mount, path)) is None:
+            return None
+        text = self.gaps.decrypt(self._keyrings, path, value)
+        digest = None if text is None else hashlib.sha256(text).digest()
+        return SecretSummary(path, mount, api_name(mount, prefix, path, text or b""), 0, digest)
+
+    def value_path(self, secret: SecretSummary) -> bytes:
+        """The storage path of a secret's current value. Its engine must have been read."""
+        if secret.mount.unversioned_name(secret.place) is not None:
+            return secret.place
+        folder = secret.mount.folder
+        return folder + version_path(self._salts.get(folder, b""), secret.name, secret.version)
+
+
+class Comparison(NamedTuple):
+    """The secrets below a path that differ between two backups."""
+
+    differences: Repeatable[Difference]
+    #: The number of secrets below the path that were compared.
+    compared: int
+
+
+def compare_secrets(
+    old: ComparedBackup, new: ComparedBackup, below: str = "", *, values: bool = False
+) -> Comparison:
+    """Compare the secrets that are below a path in at least one backup, in bounded memory.
+
+    A secret is left out if one backup cannot read it, its engine or its namespace. The gaps count those.
+    """
+    found, compared = Sorter(old.aes), 0
+    for before, after in _pairs(old.summaries(), new.summaries()):
+        sides = [side for side in (before, after) if side is not None]
+        # A key that is wrapped with the seal still has a name, so it is seen to come and go.
+        by_name = len(sides) == 1 and sides[0].is_opaque
+        unread = not by_name and any(side.digest is None for side in sides)
+        if unread or any(old.may_hide(side.mount) or new.may_hide(side.mount) for side in sides):
+            continue
+        if any(side.is_below(below) for side in sides):
+            compared += 1
+            if (change := _change(before, after)) is not None:
+                _add(found, change, before, after)
+    for each in _with_other_stock(old, new, below):
+        _add(found, Change.CHANGED, each.old, each.new)
+    _add_values(found, old, new, keep=values)
+    return Comparison(Repeatable(lambda: _differences(found)), compared)
+
+
+def _add(found: Sorter, change: Change, before: SecretSummary | None, after: SecretSummary | None) -> None:
+    found.add(
+        Difference(change, before, after).order, _SUMMARIES + msgspec.msgpack.encode((change, before, after))
+    )
+
+
+def _with_other_stock(old: ComparedBackup, new: ComparedBackup, below: str) -> Iterator[Difference]:
+    """Secrets with equal metadata, whose value only one backup has. Reads again if values are missing."""
+    engines, same = {*+old.lacking, *+new.lacking}, Sorter(old.aes)
+    for before, after in _pairs(old.summaries_again(), new.summaries_again()) if engines else ():
+        doubtful = (
+            after is not None and after.digest and after.mount.folder in engines and after.is_below(below)
+        )
+        if doubtful and _change(before, after) is None:
+            _add(same, Change.CHANGED, before, after)
+    _add_values(same, old, new, keep=True)
+    return (each for each in _differences(same) if each.old_value.stock is not each.new_value.stock)
+
+
+def _add_values(found: Sorter, old: ComparedBackup, new: ComparedBackup, *, keep: bool) -> None:
+    """Add the current values. Without `keep`, only whether the new ones of versioned engines can be read."""
+    of_old, of_new = Sorter(old.aes), Sorter(new.aes)
+    for order, encoded in found:
+        _, before, after = _DIFFERENCE.decode(encoded[1:])
+        if any(side is not None and side.is_opaque for side in (before, after)):
+            continue
+        if before is not None and keep:
+            of_old.add(old.value_path(before), order)
+        if after is not None and (keep or after.state is not None):
+            of_new.add(new.value_path(after), order)
+    for part, backup, wanted in ((_OLD_VALUE, old, of_old), (_NEW_VALUE, new, of_new)):
+        for order, value in backup.read_values(wanted, keep=keep):
+            found.add(order, part + value)
+
+
+def _differences(found: Sorter) -> Iterator[Difference]:
+    for _, same in groupby(found, itemgetter(0)):
+        parts = {part[:1]: part[1:] for _, part in same}
+        values = (_decode_value(parts.get(side)) for side in (_OLD_VALUE, _NEW_VALUE))
+        yield Difference(*_DIFFERENCE.decode(parts[_SUMMARIES]), *values)
+
+
+def _decode_value(encoded: bytes | None) -> CurrentValue:
+    stock, fields = _VALUE.decode(encoded) if encoded else (Stock.MISSING, b"{}")
+    return CurrentValue(stock, read_data(fields) or {})
+
+
+def _change(before: SecretSummary | None, after: SecretSummary | None) -> Change | None:
+    if before is None or after is None:
+        return Change.ADDED if before is None else Change.REMOVED
+    if before.digest != after.digest:
+        return Change.CHANGED
+    return Change.MOVED if before.path != after.path else None
+
+
+def _pairs(
+    before: Iterator[SecretSummary], after: Iterator[SecretSummary]
+) -> Iterator[tuple[SecretSummary | None, SecretSummary | None]]:
+    """The secrets of both backups, paired by storage path. Holds one secret of each at a time."""
+    left, right = next(before, None), next(after, None)
+    while left is not None or right is not None:
+        if right is None or (left is not None and left.place < right.place):
+            yield left, None
+            left = next(before, None)
+        elif left is None or right.place < left.place:
+            yield None, right
+            right = next(after, None)
+        else:
+            yield left, right
+            left, right = next(before, None), next(after, None)
+
+
+def engine_folder_of(path: bytes) -> bytes:
+    """The folder of the engine that a storage path belongs to. Empty for other paths."""
+    match = _ENGINE.match(path)
+    return match.group() if match else b""

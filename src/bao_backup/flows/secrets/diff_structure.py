@@ -1,0 +1,177 @@
+"""Compares all that is no item in two backups: namespaces, mounts, audit devices and areas."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from enum import StrEnum
+from typing import Any, NamedTuple
+
+import msgspec
+
+from bao_backup.core.secrets.api_paths import has_names
+from bao_backup.core.secrets.item import differing
+from bao_backup.core.secrets.roles import is_auth
+from bao_backup.core.text import count_in_words
+from bao_backup.flows.secrets.diff import Change, ComparedBackup
+from bao_backup.flows.secrets.get import is_below
+
+#: The token type of an untuned token store. Vault stores it only when it next writes its auth methods.
+_DEFAULT_SERVICE = 3
+
+
+class Subject(StrEnum):
+    """What a difference is about."""
+
+    #: A secret, policy, key, CA, connection or role.
+    ITEM = "item"
+    ENGINE = "engine"
+    AUTH_METHOD = "auth method"
+    NAMESPACE = "namespace"
+    AUDIT_DEVICE = "audit device"
+    #: Records that are not compared one by one.
+    AREA = "area"
+
+
+class Location(NamedTuple):
+    """A path of the API."""
+
+    namespace: str
+    path: str
+
+    def __str__(self) -> str:
+        """The path with its namespace."""
+        return self.namespace + self.path
+
+    def is_below(self, folder: str) -> bool:
+        """Whether it is below a path, which may be written with or without its namespace."""
+        return is_below(str(self), folder) or is_below(self.path, folder)
+
+    def contains(self, path: str) -> bool:
+        """Whether such a path is below it."""
+        return is_below(path, str(self)) or is_below(path, self.path)
+
+
+class StructuralChange(NamedTuple):
+    """A namespace, mount, audit device or area that differs between two backups. It holds no value."""
+
+    change: Change
+    subject: Subject
+    #: Where it was last seen.
+    location: Location
+    note: str
+    moved_from: Location | None = None
+
+
+class _Node(NamedTuple):
+    """A namespace, mount or audit device of one backup."""
+
+    subject: Subject
+    location: Location
+    title: str
+    settings: dict[str, Any]
+    #: Whether it comes and goes with its namespace.
+    built_in: bool = False
+
+
+def compare_structure(old: ComparedBackup, new: ComparedBackup, below: str = "") -> list[StructuralChange]:
+    """The changes that bear on a path, sorted. `compare_secrets` must have read both backups."""
+    changes = [*_compare_nodes(old, new), *_compare_areas(old, new)]
+    return sorted(
+        (
+            change
+            for change in changes
+            for locations in [filter(None, (change.location, change.moved_from))]
+            if any(location.is_below(below) or location.contains(below) for location in locations)
+        ),
+        key=lambda change: (change.location, change.change is not Change.REMOVED),
+    )
+
+
+def has_path(backup: ComparedBackup, path: str) -> bool:
+    """Whether a path names something in a backup, even if there is no item below it."""
+    wholes = [Location(area.namespace, area.path) for area in backup.rest.areas.values() if not area.mount]
+    wholes += (
+        Location(mount.namespace, mount.path)
+        for mount in backup.mounts.values()
+        if not has_names(mount) and mount.type != "system"
+    )
+    locations = [
+        *(node.location for node in _nodes(backup).values()),
+        *(Location(area.namespace, area.path) for area in backup.rest.areas.values()),
+        *(Location(mount.namespace, mount.path) for mount in backup.compared.values()),
+    ]
+    return any(whole.contains(path) for whole in wholes) or any(
+        location.is_below(path) for location in locations
+    )
+
+
+def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[StructuralChange]:
+    before, after = _nodes(old), _nodes(new)
+    for key, node in (before | after).items():
+        subject, location = node.subject, node.location
+        if key in before and key in after:
+            moved_from = before[key].location if before[key].location != location else None
+            if changed := differing(before[key].settings, node.settings):
+                note = f"{node.title}: different {', '.join(changed)}"
+                yield StructuralChange(Change.CHANGED, subject, location, note, moved_from)
+            elif moved_from and not node.built_in:
+                yield StructuralChange(Change.MOVED, subject, location, node.title, moved_from)
+            continue
+        change, has, lacks = (Change.ADDED, new, old) if key in after else (Change.REMOVED, old, new)
+        hidden = subject is Subject.AUDIT_DEVICE and lacks.rest.lacks_audit_devices
+        if not (node.built_in or hidden or lacks.may_hide_in(location.namespace)):
+            count = sum(area.count for (folder, _), area in has.rest.areas.items() if folder == key)
+            rest = f"; not compared: {count_in_words(count, 'record')}" if count and key in has.mounts else ""
+            yield StructuralChange(change, subject, location, node.title + rest)
+
+
+def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
+    """By what stays the same when they move: their storage folders. Audit devices cannot move."""
+    nodes, collector = {}, backup.collector
+    for path, folder in collector.namespaces.items():
+        if path:
+            parent, slash, name = path[:-1].rpartition("/")
+            settings = _chosen({"custom_metadata": collector.metadata[path]})
+            nodes[folder] = _Node(
+                Subject.NAMESPACE, Location(parent + slash, f"{name}/"), "namespace", settings
+            )
+    for folder, entry in collector.all_settings().items():
+        mount = backup.mounts[folder]
+        subject = Subject.AUTH_METHOD if is_auth(mount) else Subject.ENGINE
+        location, settings = Location(mount.namespace, mount.path), _chosen(entry | entry["config"])
+        settings.pop("config", None)
+        if mount.type == "token" and settings.get("token_type") == _DEFAULT_SERVICE:
+            del settings["token_type"]
+        built_in = mount.is_built_in or mount.type == "token"
+        nodes[folder] = _Node(subject, location, f"{mount.type} {subject}", settings, built_in)
+    for (namespace, path), device in backup.rest.audit_devices.items():
+        title, settings = f"{device.type} audit device", _chosen(msgspec.structs.asdict(device))
+        nodes[(namespace + path).encode()] = _Node(
+            Subject.AUDIT_DEVICE, Location(namespace, path), title, settings
+        )
+    return nodes
+
+
+def _chosen(settings: Mapping[str, Any]) -> dict[str, Any]:
+    """Only what is set: an upgraded server adds empty fields."""
+    return {name: value for name, value in settings.items() if value}
+
+
+def _compare_areas(old: ComparedBackup, new: ComparedBackup) -> Iterator[StructuralChange]:
+    for key in old.rest.changed_in(new.rest):
+        before, after = old.rest.areas.get(key), new.rest.areas.get(key)
+        area = after or before
+        assert area is not None  # noqa: S101 - it differs, so one backup has it
+        if not (before and after) and (old if after else new).may_hide_in(area.namespace):
+            continue
+        counts = [side.count if side else 0 for side in (before, after)]
+        if (area.mount and not (key.folder in old.mounts and key.folder in new.mounts)) and not (
+            area.mount.is_built_in and any(counts)
+        ):
+            continue  # the row of its mount or namespace stands for it
+        mount = new.mounts.get(key.folder)
+        location = Location(mount.namespace, mount.path + key.path) if mount else None
+        location = location or Location(area.namespace, area.path)
+        number = f" ({counts[0]:,} before, {counts[1]:,} after)" if counts[0] != counts[1] else ""
+        note = f"{area.title}{number}; not compared individually"
+        yield StructuralChange(Change.CHANGED, Subject.AREA, location, note)

@@ -1,0 +1,324 @@
+"""Finds secrets in a stored backup, and reads one.
+
+Only mounts, namespaces and names are kept in memory. Other data needs another reading of the backup.
+
+Finds the engine of a path in a stored backup, and reads no more of it than that takes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from typing import Any
+
+from bao_backup.core.barrier.keyring import Keyrings
+from bao_backup.core.barrier.mounts import POLICIES, Mount, MountCollector, decompress
+from bao_backup.core.barrier.sealed import SEAL_WRAP_HINT, namespace_prefix
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.keys import SealUnsupportedError, SecretNotInBackupError
+from bao_backup.core.secrets.api_paths import has_names
+from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.kv import (
+    METADATA,
+    SALT,
+    Secret,
+    SecretMetadata,
+    VersionState,
+    read_data,
+    read_metadata,
+    read_version,
+    version_path,
+)
+from bao_backup.core.secrets.policies import read_policy
+from bao_backup.core.secrets.suggestions import describe_similar, similar_mounts, similar_name
+from bao_backup.core.snapshot.entries import Entry
+from bao_backup.flows.barrier.entries import BEHIND_NAMESPACES, raise_if_damaged, read_until
+from bao_backup.flows.verify.source import SnapshotSource
+
+#: The first storage path after the mounts of the root namespace.
+_BEHIND_ROOT = b"logical/"
+
+
+def read_mounts(
+    source: SnapshotSource, keyrings: Keyrings, *, everywhere: bool, gaps: Gaps | None = None
+) -> MountCollector:
+    """The mounts of the root namespace, or of all open namespaces. The latter reads most of the backup.
+
+    `gaps` gets the closed namespaces, and the mounts that cannot be read.
+    """
+    records = read_until(source, BEHIND_NAMESPACES if everywhere else _BEHIND_ROOT)
+    return collect_mounts(records, keyrings, gaps or Gaps())
+
+
+def collect_mounts(records: Iterable[Entry], keyrings: Keyrings, gaps: Gaps) -> MountCollector:
+    """The mounts that these records describe. See `read_mounts`."""
+    collector = MountCollector()
+    opened, failed = {b""}, list[Entry]()
+    for path, value in records:
+        if collector.wants(path):
+            text = keyrings.decrypt(path, value)
+            if text is None:
+                failed.append((path, value))
+            else:
+                opened.add(namespace_prefix(path))
+                gaps.unknown += collector.take(path, text)
+    names = {prefix: name for name, prefix in collector.namespaces.items()}
+    for path, value in failed:
+        prefix = namespace_prefix(path)
+        if prefix in opened:
+            gaps.add(path, value)
+        elif prefix in names:
+            gaps.closed.add(names[prefix])
+    return collector
+
+
+def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mount, str]:
+    """The engine that a path is in, and the rest of the path. Raises SecretNotInBackupError.
+
+    As with servers, the path may begin with namespaces below `namespace`.
+    """
+    doing, whole = f"find the engine of {path}", namespace + path.lstrip("/")
+    if namespace not in collector.namespaces:
+        why = f"there is no namespace {namespace}, or its keys were not provided"
+        ending = f"/{namespace.casefold()}"
+        near = describe_similar(
+            name for name in collector.namespaces if f"/{name.casefold()}".endswith(ending)
+        )
+        raise SecretNotInBackupError(doing, why, hint=near or "bao-backup secrets list shows all namespaces")
+    mounts = (*collector.mounts, *collector.auth_mounts, *collector.policy_mounts)
+    found = [mount for mount in mounts if f"{whole.rstrip('/')}/".startswith(mount.full_path)]
+    if not found:
+        inner = max((name for name in collector.namespaces if f"{whole}/".startswith(name)), key=len)
+        what, others = "KV engines", [mount for mount in mounts if mount.is_kv]
+        if f"{whole}/".startswith(f"{inner}auth/"):
+            what, others = "auth methods", list(collector.auth_mounts)
+        hint = describe_similar(similar_mounts(mounts, path)) or None
+        names = ", ".join(mount.path for mount in others if mount.namespace == inner)
+        raise SecretNotInBackupError(
+            doing, f"nothing is mounted at this path; {what}: {names or 'none'}", hint=hint
+        )
+    mount = max(found, key=lambda mount: len(mount.full_path))
+    return mount, whole[len(mount.full_path) :]
+
+
+def is_below(name: str, folder: str) -> bool:
+    """Whether a name is equal to the other one, or in the folder of that name."""
+    return not folder or name == folder or name.startswith(folder.rstrip("/") + "/")
+
+
+def read_secret(
+    source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int = 0
+) -> Secret:
+    """One secret of a KV engine, or a policy. `version` 0 means the current one.
+
+    Raises SecretNotInBackupError, and the errors of `raise_for_gaps` if the secret may be in a gap.
+    """
+    doing, gaps = f"read {mount.path}{name}", Gaps()
+    if mount.version == 1 and version > 1:
+        raise SecretNotInBackupError(doing, "the engine does not keep versions", hint="omit the version")
+    if mount.is_policies:
+        name = name.lower()  # as servers do
+    metadata, state, record = _find_value(source, keyrings, mount, name, version, gaps)
+    if record is not None:
+        gaps = Gaps()  # the gaps of other secrets do not concern this one
+    data = None
+    if record is not None and mount.is_policies:
+        data = read_policy_value(keyrings, record, gaps)
+    elif record is not None:
+        data = read_value(keyrings, record, gaps, versioned=metadata is not None)
+    if data is not None:
+        return Secret(data, state, metadata)
+    if metadata is None or (state is not None and not state.destroyed):
+        raise_for_gaps(source, gaps, doing)
+    error = _missing(doing, mount, name, metadata, version)
+    if (
+        metadata is None
+        and not _is_api_path(mount, name)
+        and (similar := find_similar(source, keyrings, mount, name))
+    ):
+        raise SecretNotInBackupError(doing, error.why, hint=similar)
+    raise error
+
+
+def find_similar(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> str:
+    """For a name that `mount` lacks: a hint with the secrets and folders that it nearly names. May be empty.
+
+    It also searches the engines with this path in other namespaces, so it reads most of the backup.
+    """
+    gaps = Gaps()
+    every = read_mounts(source, keyrings, everywhere=True, gaps=gaps)
+    namesakes = {
+        other.engine_folder: other
+        for other in (*every.mounts, *every.policy_mounts)
+        if (other.is_kv or other.is_policies) and other.path.casefold() == mount.path.casefold()
+    }
+    folders, found = tuple(namesakes), dict[str, None]()
+    for path, value in read_until(source, max(folders)[:-1] + b"0") if folders else ():
+        if not path.startswith(folders):
+            continue
+        other = next(namesakes[folder] for folder in folders if path.startswith(folder))
+        stored = other.unversioned_name(path)
+        if stored is None and path.startswith(other.folder + METADATA):
+            metadata = read_secret_metadata(keyrings, path, value, gaps)
+            stored = metadata.name if metadata else None
+        if stored and (similar := similar_name(stored, name)):
+            found[other.full_path + similar] = None
+    return describe_similar(found)
+
+
+def _is_api_path(mount: Mount, name: str) -> bool:
+    return mount.version == 2 and name.startswith(("data/", "metadata/"))
+
+
+def _missing(
+    doing: str, mount: Mount, name: str, metadata: SecretMetadata | None, version: int
+) -> SecretNotInBackupError:
+    if metadata is None:
+        of_api = _is_api_path(mount, name)
+        other = (
+            "bao-backup secrets history finds a backup that has it; secrets list shows what this backup has"
+        )
+        hint = f"use the same path as for kv get: {mount.path}{name.partition('/')[2]}" if of_api else other
+        kind = "policy" if mount.is_policies else "secret"
+        return SecretNotInBackupError(doing, f"there is no such {kind}", hint=hint)
+    state = metadata.find(version)
+    if state is None:
+        kept = ", ".join(str(each.version) for each in metadata.versions)
+        why = f"there is no version {version or metadata.current}; available: {kept}"
+        return SecretNotInBackupError(doing, why if kept else "the secret has metadata, but no version")
+    why = f"version {state.version} was destroyed" if state.destroyed else "the value is missing"
+    return SecretNotInBackupError(
+        doing, why, hint="use --version N to read another version, or try an older backup"
+    )
+
+
+def _find_value(
+    source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int, gaps: Gaps
+) -> tuple[SecretMetadata | None, VersionState | None, Entry | None]:
+    """Metadata, state and record of a version, in one reading. They are stored in this order."""
+    metadata: SecretMetadata | None = None
+    state: VersionState | None = None
+    unversioned: Entry | None = None
+    own_path, value_path = mount.engine_folder + name.encode(), b""
+    for path, value in read_folder(source, mount.engine_folder):
+        if path == value_path:
+            return metadata, state, (path, value)
+        if path == own_path and version <= 1 and mount.unversioned_name(path) is not None:
+            unversioned = path, value
+        if mount.version == 1:
+            if path >= own_path:
+                break
+        elif metadata is None and path.startswith(mount.folder + METADATA):
+            found = read_secret_metadata(keyrings, path, value, gaps)
+            metadata = found if found is not None and found.name == name else None
+            state = metadata.find(version) if metadata else None
+        elif path == mount.folder + SALT and state is not None:
+            salt = gaps.decrypt(keyrings, path, value) or b""
+            value_path = mount.folder + version_path(salt, name, state.version)
+    return metadata, state, None if metadata else unversioned
+
+
+def read_secret_metadata(keyrings: Keyrings, path: bytes, value: bytes, gaps: Gaps) -> SecretMetadata | None:
+    """The metadata in a record below `metadata/`. If there is none, `gaps` counts the record."""
+    text = gaps.decrypt(keyrings, path, value)
+    metadata = None if text is None else read_metadata(text)
+    gaps.unknown += text is not None and metadata is None
+    return metadata
+
+
+def read_value(keyrings: Keyrings, record: Entry, gaps: Gaps, *, versioned: bool) -> dict[str, Any] | None:
+    """The fields of the secret in a record. If there are none, `gaps` counts the record."""
+    text = gaps.decrypt(keyrings, *record)
+    if text is None:
+        return None
+    data = read_version(text) if versioned else read_data(decompress(text))
+    gaps.unknown += data is None
+    return data
+
+
+def read_policy_value(keyrings: Keyrings, record: Entry, gaps: Gaps) -> dict[str, Any] | None:
+    """The fields of the policy in a record. If there are none, `gaps` counts the record."""
+    text = gaps.decrypt(keyrings, *record)
+    data = None if text is None else read_policy(text)
+    gaps.unknown += text is not None and data is None
+    return data
+
+
+def read_entry(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> bytes:
+    """One decrypted storage entry of any engine. Raises as `read_secret`."""
+    doing, gaps = f"read {mount.path}{name}", Gaps()
+    for path, value in read_records(source, {mount.folder + name.encode()}):
+        text = gaps.decrypt(keyrings, path, value)
+        if text is not None:
+            return decompress(text)
+    raise_for_gaps(source, gaps, doing)
+    hint = "bao-backup secrets list --raw shows all entries of the engine"
+    raise SecretNotInBackupError(doing, "there is no such storage entry", hint=hint)
+
+
+def raise_for_gaps(source: SnapshotSource, gaps: Gaps, doing: str) -> None:
+    """Raise an error if something that was not found may be in a record that cannot be read.
+
+    Raises SealUnsupportedError, and the errors of `confirm_damage`.
+    """
+    raise_if_damaged(source, gaps)
+    if gaps.wrapped:
+        why = "the records use Vault Enterprise's seal wrap, which is not supported"
+        raise SealUnsupportedError(doing, why, hint=SEAL_WRAP_HINT)
+    if gaps.unknown:
+        hint = (
+            "check the path; a newer bao-backup may support the format, and a server can restore the backup"
+        )
+        raise SealUnsupportedError(
+            doing, "not found in the readable records, but other records have an unknown format", hint=hint
+        )
+
+
+def read_records(source: SnapshotSource, paths: set[bytes]) -> Iterator[Entry]:
+    """The records at these storage paths. The backup is read up to the last of them."""
+    if paths:
+        yield from (entry for entry in read_until(source, max(paths) + b"\0") if entry[0] in paths)
+
+
+def read_folder(source: SnapshotSource, folder: bytes) -> Iterator[Entry]:
+    """The records in a storage folder, which ends with a slash. The rest of the backup is not read."""
+    for entry in read_until(source, folder[:-1] + b"0"):  # "0" is the character after "/"
+        if entry[0].startswith(folder):
+            yield entry
+
+
+def locate(
+    source: SnapshotSource, keyrings: Keyrings, namespace: str, path: str, warn: Callable[[str], None]
+) -> tuple[Mount, str]:
+    """The engine of a path, and the name in it. Raises SecretNotInBackupError.
+
+    If there is none, `warn` is told what could not be read.
+    """
+    if not namespace:  # the root's mounts are at the beginning of the backup
+        with suppress(SecretNotInBackupError):
+            return find_mount(read_mounts(source, keyrings, everywhere=False), "", path)
+    gaps = Gaps()
+    mounts = read_mounts(source, keyrings, everywhere=True, gaps=gaps)
+    try:
+        return find_mount(mounts, namespace, path)
+    except SecretNotInBackupError as error:
+        whole = f"{namespace}{path.lstrip('/')}/"
+        if closed := next((each for each in gaps.closed if whole.startswith(each)), None):
+            why = f"the namespace {closed} is sealed, and its keys were not provided"
+            hint = f"pass --namespace-keys {closed[:-1]}=FILE"
+            raise SecretNotInBackupError(error.doing, why, hint=hint) from None
+        gaps.closed.clear()
+        for warning in gaps.warnings:
+            warn(f"warning: {source.name}: {warning}")
+        raise_if_damaged(source, gaps)
+        raise
+
+
+def check_named(mount: Mount, *, values: bool = True) -> None:
+    """Raise ConfigurationError unless this is a KV engine or the policies, or only names are wanted."""
+    if not (mount.is_kv or mount.is_policies or (has_names(mount) and not values)):
+        why = f"the engine at {mount.path} is of type {mount.type}, and only KV engines have named secrets"
+        hint = f"policies are under {POLICIES}; " if mount.type == "system" else ""
+        raise ConfigurationError(
+            "read secrets", why, hint=f"{hint}secrets list --raw shows its storage entries"
+        )

@@ -1,0 +1,206 @@
+"""Lists the secrets of engines in a stored backup by name, in bounded memory, with their current values."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterator
+from functools import partial
+from itertools import groupby
+from operator import itemgetter
+from typing import Any, NamedTuple
+
+import msgspec
+
+from bao_backup.core.barrier.keyring import Keyrings
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.secrets.api_paths import api_name, named_prefix, named_records
+from bao_backup.core.secrets.gaps import Gaps
+from bao_backup.core.secrets.kv import (
+    METADATA,
+    NAME_KEYS,
+    SALT,
+    SecretMetadata,
+    Stock,
+    metadata_path,
+    read_data,
+    read_metadata,
+    read_name_key,
+    version_path,
+)
+from bao_backup.core.secrets.policies import INTERNAL_POLICIES
+from bao_backup.flows.secrets.get import is_below, read_folder, read_policy_value, read_value
+from bao_backup.flows.secrets.spill import Pair, Repeatable, Sorter, Spill
+from bao_backup.flows.verify.source import SnapshotSource
+
+
+class ListedSecret(NamedTuple):
+    """A name in an engine."""
+
+    name: str
+    stock: Stock
+    #: None for an engine without versions.
+    metadata: SecretMetadata | None = None
+    #: The current value, if it was asked for and can be read. For keys and roles: only a digest.
+    fields: dict[str, Any] | None = None
+
+    def __repr__(self) -> str:
+        return f"ListedSecret({self.name!r}, {self.stock!r})"
+
+
+_METADATA = msgspec.json.Decoder(SecretMetadata)
+#: A sorted secret: its name, its stock, and the JSON of its metadata and of its fields. Empty for none.
+_STORED = msgspec.msgpack.Decoder(tuple[str, Stock, bytes, bytes])
+
+
+class EngineReader:
+    """Takes the records of one engine in their stored order, and adds its secrets to a sorter.
+
+    A versioned engine stores the metadata first, then its salt, then the values under salted digests. So
+    the metadata is sorted by those digests, and joined with the values as they pass.
+    """
+
+    def __init__(
+        self, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps, found: Sorter, *, values: bool
+    ) -> None:
+        self._keyrings, self._mount, self._below, self._gaps = keyrings, mount, below, gaps
+        self._found, self._values = found, values
+        self._named = named_records(mount)
+        self._folder = below.rstrip("/").encode()
+        #: The storage prefix of the metadata that it reads, and the key that may tell a longer one.
+        self._names = mount.folder + METADATA
+        self._name_key: bytes | None = None
+        self._unsalted = Spill(keyrings.aes)
+        #: The metadata by the storage path of its current value, and the next of them.
+        self._waiting: Iterator[Pair] = iter(())
+        self._next: Pair | None = None
+
+    def needs(self, first: bytes, last: bytes) -> bool:
+        """Whether it needs any record between these storage paths. If not, `take` may miss them."""
+        if self._next is not None and self._next[0] <= last:
+            return True
+        prefixes = [self._mount.engine_folder + self._folder]
+        if self._named:
+            prefixes = [self._mount.engine_folder + each.encode() for each in self._named]
+        elif self._mount.version == 2:
+            prefixes += [self._mount.folder + NAME_KEYS, self._names, self._mount.folder + SALT]
+        return any(first <= prefix <= last or first.startswith(prefix) for prefix in prefixes)
+
+    def take(self, path: bytes, value: bytes) -> None:
+        """Read the next record of the engine."""
+        if self._named:
+            self._take_named(path, value)
+        elif (name := self._mount.unversioned_name(path)) is not None:
+            self._take_unversioned(name, path, value)
+        elif path.startswith(self._names):
+            self._take_metadata(path, value)
+        elif path == self._mount.folder + NAME_KEYS:
+            if not {b"", b".", b".."} & set(self._folder.split(b"/")):  # servers store such names elsewhere
+                self._name_key = read_name_key(self._keyrings.decrypt(path, value) or b"")
+        elif path == self._mount.folder + SALT:
+            self._take_salt(self._gaps.decrypt(self._keyrings, path, value) or b"")
+        else:
+            while self._next is not None and self._next[0] <= path:
+                if self._next[0] == path:
+                    data = read_value(self._keyrings, (path, value), self._gaps, versioned=True)
+                    self._add_versioned(self._next[1], Stock.of(data), data)
+                else:
+                    self._add_versioned(self._next[1], Stock.MISSING)
+                self._next = next(self._waiting, None)
+
+    def finish(self) -> None:
+        """Add the secrets whose values did not come."""
+        for metadata in self._unsalted:
+            self._add_versioned(metadata, Stock.MISSING)
+        while self._next is not None:
+            self._add_versioned(self._next[1], Stock.MISSING)
+            self._next = next(self._waiting, None)
+
+    def _take_named(self, path: bytes, value: bytes) -> None:
+        if (prefix := named_prefix(self._mount, path)) is None:
+            return
+        # Vault Enterprise wraps keys with the seal. Their names are still known, so that is no gap.
+        gaps = Gaps()
+        text = gaps.decrypt(self._keyrings, path, value)
+        name = api_name(self._mount, prefix, path, text or b"")
+        if is_below(name, self._below):
+            self._gaps.damaged = self._gaps.damaged or gaps.damaged
+            digest = None if text is None else {"digest": hashlib.sha256(text).hexdigest()}
+            self._add(name, Stock.of(digest), b"", digest)
+
+    def _take_unversioned(self, name: str, path: bytes, value: bytes) -> None:
+        if not is_below(name, self._below):
+            return
+        if not self._mount.is_policies:
+            data = read_value(self._keyrings, (path, value), self._gaps, versioned=False)
+        elif name in INTERNAL_POLICIES:
+            return
+        else:
+            data = read_policy_value(self._keyrings, (path, value), self._gaps)
+        self._add(name, Stock.of(data), b"", data)
+
+    def _take_metadata(self, path: bytes, value: bytes) -> None:
+        text = self._gaps.decrypt(self._keyrings, path, value)
+        if text is None:
+            return
+        metadata = read_metadata(text)
+        if metadata is None:
+            self._gaps.unknown += 1
+            return
+        if is_below(metadata.name, self._below):
+            self._unsalted.add(msgspec.json.encode(metadata))
+        if self._name_key is not None:
+            # Other metadata is passed over only if this record shows that the server encrypts names as we do.
+            path_of = partial(metadata_path, self._keyrings.aes, self._name_key, self._mount.folder)
+            if path_of(metadata.name) == path:
+                self._names = path_of(self._folder.decode())
+            self._name_key = None
+
+    def _take_salt(self, salt: bytes) -> None:
+        by_value = Sorter(self._keyrings.aes)
+        for text in self._unsalted:
+            metadata = _METADATA.decode(text)
+            by_value.add(self._mount.folder + version_path(salt, metadata.name, metadata.current), text)
+        self._unsalted, self._waiting = Spill(self._keyrings.aes), iter(by_value)
+        self._next = next(self._waiting, None)
+
+    def _add_versioned(self, metadata: bytes, stock: Stock, data: dict[str, Any] | None = None) -> None:
+        self._add(_METADATA.decode(metadata).name, stock, metadata, data)
+
+    def _add(self, name: str, stock: Stock, metadata: bytes, data: dict[str, Any] | None) -> None:
+        fields = msgspec.json.encode(data) if self._values and data is not None else b""
+        stored = msgspec.msgpack.encode((name, stock, metadata, fields))
+        self._found.add(self._mount.engine_folder + name.encode(), stored)
+
+
+def sorted_secrets(found: Sorter) -> Iterator[tuple[bytes, ListedSecret]]:
+    """What `EngineReader`s have found, by key: the engine's folder, followed by the name."""
+    for key, same in groupby(found, itemgetter(0)):
+        # During an upgrade to version 2, a name may have both forms. The versioned one counts.
+        name, stock, metadata, fields = max((_STORED.decode(each) for _, each in same), key=itemgetter(2))
+        decoded = _METADATA.decode(metadata) if metadata else None
+        yield key, ListedSecret(name, stock, decoded, read_data(fields) if fields else None)
+
+
+def list_secrets(
+    source: SnapshotSource, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps, *, values: bool = False
+) -> Repeatable[ListedSecret]:
+    """The secrets or policies below a path of an engine, sorted by name. The backup is read once, now."""
+    found = Sorter(keyrings.aes)
+    below = below.lower() if mount.is_policies else below  # as servers do
+    reader = EngineReader(keyrings, mount, below, gaps, found, values=values)
+    for path, value in read_folder(source, mount.engine_folder):
+        reader.take(path, value)
+    reader.finish()
+    return Repeatable(lambda: (secret for _, secret in sorted_secrets(found)))
+
+
+def list_entries(
+    source: SnapshotSource, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps
+) -> Repeatable[ListedSecret]:
+    """The storage entries of any engine whose keys begin with `below`. The backup is read once, now."""
+    found = Spill(keyrings.aes)
+    for path, value in read_folder(source, mount.folder):
+        name = path[len(mount.folder) :].decode("utf-8", "backslashreplace")
+        if name.startswith(below):
+            found.add(msgspec.msgpack.encode((name, Stock.of(gaps.decrypt(keyrings, path, value)), b"", b"")))
+    return Repeatable(lambda: (ListedSecret(*_STORED.decode(each)[:2]) for each in found))

@@ -1,0 +1,1 @@
+"""Reads small objects from a store, for all other flows."""

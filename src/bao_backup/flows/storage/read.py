@@ -1,0 +1,149 @@
+"""Reads small objects and receipts, and compares a snapshot with its receipt.
+
+Sends requests for many single objects, several at the same time.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from threading import Lock
+from typing import Protocol, TypeVar
+
+from bao_backup.core.catalog.names import is_encrypted, receipt_key
+from bao_backup.core.catalog.receipt import (
+    MAXIMUM_RECEIPT_SIZE,
+    Fingerprint,
+    Receipt,
+    decode_receipt,
+    stored_as,
+)
+from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError
+from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.snapshot.reader import ArchiveReader
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt
+
+#: Held while JSON from a store is decoded, since several threads may read at once. msgspec prepares a type
+#: when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with 0.22.0).
+DECODING = Lock()
+
+T = TypeVar("T")
+#: Requests that are under way at the same time.
+CONCURRENCY = 8
+
+
+class Readable(Protocol):
+    """The read methods of the port `Store`. A file on this machine also has them."""
+
+    @property
+    def location(self) -> str:
+        """As `Store.location`. Empty if the key is the complete location."""
+        ...
+
+    def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
+        """As of a Store."""
+        ...
+
+    def head(self, key: str) -> Stored:
+        """As of a Store."""
+        ...
+
+    def list(self, prefix: str) -> Iterator[Stored]:
+        """As of a Store."""
+        ...
+
+
+def read_receipt(store: Readable, key: str) -> Receipt:
+    """Read the receipt of the backup `key`. Raises ObjectNotFoundError if there is none."""
+    body = read_small(store, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
+    with DECODING:
+        return decode_receipt(body, key)
+
+
+def read_small(store: Readable, key: str, longest: int) -> bytes:
+    """Read an object of at most `longest` bytes. Of a larger one, return a part that is too long."""
+    body = bytearray()
+    for chunk in store.get(key):
+        body += chunk
+        if len(body) > longest:
+            break
+    return bytes(body)
+
+
+def stored_chunks(store: Readable, stored: Stored, context: RunContext) -> Iterator[bytes]:
+    """Yield the object's bytes, and report the progress."""
+    size = 0
+    for chunk in store.get(stored.key, etag=stored.etag):
+        context.cancellation.raise_if_cancelled()
+        yield chunk
+        size += len(chunk)
+        context.reporter.progress(size, stored.size)
+
+
+def needs_identity(store: Readable, key: str, identities: Sequence[object]) -> bool:
+    """Whether the object is encrypted. Files and other tools' objects are read only for an identity."""
+    if store.location and is_backup_key(key):
+        return is_encrypted(key)
+    return bool(identities) and read_small(store, key, len(AGE_MAGIC)).startswith(AGE_MAGIC)
+
+
+def snapshot_chunks(store: Readable, stored: Stored, identities: Sequence[object]) -> Iterator[bytes]:
+    """The bytes of a snapshot, decrypted if necessary, and not verified. Raises as `get` and `decrypt`."""
+    decrypts = needs_identity(store, stored.key, identities)
+    chunks = store.get(stored.key, etag=stored.etag)
+    return decrypt(chunks, identities, stored.key) if decrypts else chunks
+
+
+def fed_chunks(chunks: Iterable[bytes], reader: ArchiveReader, piece: int = 0) -> Iterator[bytes]:
+    """Yield each chunk after `reader` has taken it, in pieces of at most `piece` bytes unless that is 0."""
+    for chunk in chunks:
+        step = piece or len(chunk) or 1
+        for start in range(0, len(chunk), step):
+            part = chunk[start : start + step]
+            reader.feed(part)
+            yield part
+
+
+def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents:
+    """Read an object once, for a run that replaces or deletes it if it is wrong. Raises ArchiveError.
+
+    It gives no verdict on a backup: `reading.read_chunks` does.
+    """
+    reader = ArchiveReader()
+    try:
+        deque(fed_chunks(stored_chunks(store, stored, context), reader), maxlen=0)
+        return reader.finish()
+    except ArchiveError as error:
+        raise type(error)(f"verify {store.location}/{stored.key}", error.why, hint="retry the run") from error
+
+
+def read_back(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
+    """As `read_whole`, for a plain or an encrypted backup. It needs no key."""
+    if not is_encrypted(stored.key):
+        return stored_as(read_whole(store, stored, context))
+    tally = Tally()
+    deque(tally.count(stored_chunks(store, stored, context)), maxlen=0)
+    return tally.fingerprint
+
+
+def compare(receipt: Receipt, contents: Contents | Fingerprint) -> None:
+    """Raise StoredDiffersError if the object differs from the receipt."""
+    doing = f"verify {receipt.key} against its receipt"
+    if contents.size != receipt.size:
+        raise StoredDiffersError(doing, f"found {contents.size} bytes, but the receipt says {receipt.size}")
+    if contents.sha256 != receipt.sha256:
+        raise StoredDiffersError(doing, "the SHA-256 does not match the receipt")
+
+
+def concurrently(act: Callable[[str], T], keys: Sequence[str]) -> dict[str, T]:
+    """The result of `act` for each key, several at the same time."""
+    if len(keys) < 2:
+        return {key: act(key) for key in keys}
+    # Loaded late: most runs delete only one backup.
+    from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415
+
+    with ThreadPoolExecutor(CONCURRENCY) as pool:
+        return dict(zip(keys, pool.map(act, keys), strict=True))

@@ -1,0 +1,1 @@
+"""Finds a backup among several targets, and copies backups between them."""

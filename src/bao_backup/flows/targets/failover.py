@@ -1,0 +1,153 @@
+"""Goes on with another copy of a backup when one turns out to be damaged, lost or unreadable.
+
+A reader may find damage only at the last byte, so the whole work is repeated with the next copy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple, TypeVar
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.keys import IdentityError
+from bao_backup.core.errors.storage import ObjectChangedError, ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
+from bao_backup.flows.catalog.latest_checks import Fork, Replacement
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.targets.listings import ListedTarget
+from bao_backup.flows.verify.reader import verify_listed
+from bao_backup.flows.verify.source import SnapshotSource, find_object, open_source
+
+T = TypeVar("T")
+
+_REPAIRABLE = (ArchiveError, StoredDiffersError, ObjectNotFoundError)
+
+
+class Found(NamedTuple):
+    """A backup in one target."""
+
+    target: ListedTarget
+    backup: StoredBackup
+    #: Of a stand-in: its receipt, as it was compared with the original's.
+    receipt: Receipt | None = None
+    #: Of a stand-in: whether a trusted target or a trusted key confirms its digest.
+    vouched: bool = True
+
+    def source(self, context: RunContext) -> SnapshotSource:
+        """The backup with its receipt, ready to be read."""
+        store, recorder = self.target.store, self.target.recorder
+        return open_source(store, find_object(store, self.backup.key, recorder), context, recorder)
+
+
+class Fault(NamedTuple):
+    """Why a copy is not read."""
+
+    why: str
+    #: Whether the listing of its target shows the fault, so that `copy` repairs it.
+    repairable: bool = False
+
+
+class Copies:
+    """The copies of one backup, of which one is read at a time.
+
+    Args:
+        original: the copy that the lookup chose.
+        stand_ins: the other copies with its digest, the best first. They are looked for when one is needed.
+        announce: is told of each change: the copy that failed, why, and the next one.
+    """
+
+    def __init__(
+        self,
+        original: Found,
+        stand_ins: Iterable[Found] = (),
+        announce: Callable[[Found, Fault, Found], None] = lambda _failed, _fault, _next: None,
+    ) -> None:
+        self.original = self.current = original
+        #: Of "latest": the fork that it may be on either side of.
+        self.fork: Fork | None = None
+        #: Of "latest": the former cluster's backup that holds more.
+        self.replacement: Replacement | None = None
+        self._stand_ins: Iterator[Found] = iter(stand_ins)
+        self._announce = announce
+        #: The errors of the current copy, from its readers.
+        self._failures: list[BaoBackupError] = []
+        #: The copies that were given up, by the names of their targets.
+        self._given_up: list[tuple[str, BaoBackupError]] = []
+        self._verified: Found | None = None
+
+    @property
+    def failed(self) -> bool:
+        """Whether a reading of the current copy failed."""
+        return bool(self._failures)
+
+    def open(self, open_copy: Callable[[Found], SnapshotSource], *, partly: bool = False) -> SnapshotSource:
+        """Open the current copy. Call it in the work of `read_any`.
+
+        `partly`: the caller may stop before the end, where the digest is compared. So a stand-in is verified
+        first: anybody who writes to its target could have put other bytes beside the right receipt.
+        """
+        copy = self.current
+        try:
+            source = open_copy(copy)
+            if copy.receipt is not None and source.receipt != copy.receipt:
+                raise ObjectChangedError(f"read {source.name}", "the receipt was replaced during the read")
+        except (StorageError, VerificationError) as error:
+            self._failures.append(error)
+            raise
+        source = replace(source, failures=self._failures)
+        if partly and copy is not self.original and self._verified is not copy:
+            verify_listed(source)
+            self._verified = copy
+        return source
+
+    def move_on(self, fault: Fault) -> bool:
+        """Go on with the next copy, and say so. False if there is none."""
+        following = next(self._stand_ins, None)
+        if following is None:
+            return False
+        self.replace_by(following, fault)
+        return True
+
+    def replace_by(self, following: Found, fault: Fault) -> None:
+        """Go on with this copy, and say so."""
+        self._announce(self.current, fault, following)
+        self.current, self._failures = following, []
+
+    def give_up_current(self) -> None:
+        """Go on after a failed reading. After the last copy, raise the first error with the later ones."""
+        error = self._failures[-1]
+        self._failures.clear()
+        # A missing private key says nothing against the copy, and must not wait for other targets.
+        if isinstance(error, IdentityError) and self.current is self.original:
+            raise error
+        given_up = [*self._given_up, (self.current.target.name, error)]
+        if self.move_on(Fault(error.why, isinstance(error, _REPAIRABLE))):
+            self._given_up = given_up
+            return
+        (_, first), *later = given_up
+        if not later:
+            raise first
+        too = (f"the copy in the target {name} also failed: {failure.message}" for name, failure in later)
+        hint = "; ".join((first.hint, *too))
+        raise type(first)(first.doing, first.why, hint=hint, details=first.details) from error
+
+
+def read_any(backups: Sequence[Copies], work: Callable[[], T]) -> T:
+    """Return what `work` returns. If a copy that it opened fails, repeat it with the next copy.
+
+    `work` opens the copies with `Copies.open`, and may add to `backups`. It must be safe to repeat.
+    """
+    while True:
+        try:
+            return work()
+        except InterruptedRunError:
+            raise
+        except BaoBackupError:
+            failed = [copies for copies in backups if copies.failed]
+            if not failed:
+                raise
+        for copies in failed:
+            copies.give_up_current()

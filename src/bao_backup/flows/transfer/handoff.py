@@ -1,0 +1,138 @@
+"""Passes chunks from one thread to another, so that reading and verifying overlap with sending.
+
+Computes a stream's SHA-256 in a thread of its own, beside the thread that reads and verifies.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import threading
+from collections import deque
+from collections.abc import Callable, Generator
+from contextlib import closing
+
+from bao_backup.core.errors.base import InternalError
+from bao_backup.flows.cancellation import Cancellation
+
+#: How often a waiting thread checks for a cancellation, in seconds.
+CHECK_EVERY = 0.25
+#: How many chunks, of at most 1 MiB each, may wait.
+MOST_WAITING = 4
+
+
+def _nothing() -> None:
+    """Check nothing."""
+
+
+class Handover:
+    """A queue of chunks between the thread that checks them and the thread that sends them."""
+
+    def __init__(self) -> None:
+        self._changed = threading.Condition()
+        self._waiting: deque[bytes] = deque()
+        self._ended = False
+        self._error: BaseException | None = None
+        self._taken = True
+
+    def put(self, chunk: bytes) -> bool:
+        """Add a chunk as soon as there is space. Returns False if the other thread accepts no more."""
+        with self._changed:
+            self._changed.wait_for(lambda: len(self._waiting) < MOST_WAITING or not self._taken)
+            self._waiting.append(chunk)
+            self._changed.notify_all()
+            return self._taken
+
+    def end(self, error: BaseException | None = None) -> None:
+        """Mark the end. With an error, waiting chunks are dropped."""
+        with self._changed:
+            self._ended, self._error = True, error
+            self._changed.notify_all()
+
+    def refuse(self) -> None:
+        """Accept no more chunks, so that the other thread stops."""
+        with self._changed:
+            self._taken = False
+            self._changed.notify_all()
+
+    def chunks(self, check: Callable[[], None] = _nothing) -> Generator[bytes, None, None]:
+        """Yield the chunks until their end. Raises the error that `end` got.
+
+        While it waits, it calls `check` regularly. An exception of `check` ends the wait.
+        """
+        while True:
+            with self._changed:
+                while not self._changed.wait_for(lambda: self._waiting or self._ended, CHECK_EVERY):
+                    check()
+                if self._error is not None:
+                    raise self._error
+                if not self._waiting:
+                    return
+                chunk = self._waiting.popleft()
+                self._changed.notify_all()
+            yield chunk
+
+
+def ahead(source: Generator[bytes, None, None], stop: Cancellation) -> Generator[bytes, None, None]:
+    """Yield the chunks of `source`, which another thread reads ahead. Its errors are raised here.
+
+    A cancellation takes effect also while the source waits for data.
+    """
+    handover = Handover()
+
+    def run() -> None:
+        try:
+            with closing(source):
+                for chunk in source:
+                    if not handover.put(chunk):
+                        return
+        except BaseException as error:  # noqa: BLE001 - raised where the chunks are taken
+            handover.end(error)
+        else:
+            handover.end()
+
+    thread = threading.Thread(target=run, name="read ahead", daemon=True)
+    thread.start()
+    try:
+        yield from handover.chunks(stop.raise_if_cancelled)
+    finally:
+        handover.refuse()
+        thread.join(CHECK_EVERY)
+
+
+class BackgroundDigest:
+    """A SHA-256 whose `update` only waits while the thread is several chunks behind. It must be closed."""
+
+    def __init__(self) -> None:
+        self._handover = Handover()
+        self._result = ""
+        self._error: BaseException | None = None
+        self._thread = threading.Thread(target=self._run, name="digest", daemon=True)
+        self._thread.start()
+
+    def update(self, chunk: bytes, /) -> None:
+        """Add the next bytes. Raises InternalError if the thread has ended."""
+        if not self._handover.put(chunk):
+            raise InternalError("hash the snapshot", "its thread has ended") from self._error
+
+    def hexdigest(self) -> str:
+        """End the stream, and return its digest. Raises InternalError if the thread has failed."""
+        self.close()
+        if not self._result:
+            raise InternalError("hash the snapshot", "its thread has failed") from self._error
+        return self._result
+
+    def close(self) -> None:
+        """End the thread. It only has to hash the few chunks that wait."""
+        self._handover.end()
+        self._thread.join()
+
+    def _run(self) -> None:
+        try:
+            digest = hashlib.sha256()
+            for chunk in self._handover.chunks():
+                digest.update(chunk)
+            self._result = digest.hexdigest()
+        except BaseException as error:  # noqa: BLE001 - raised in the thread that uses the digest
+            self._error = error
+        finally:
+            self._handover.refuse()

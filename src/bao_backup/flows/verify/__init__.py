@@ -1,0 +1,1 @@
+"""Reads stored backups, verifies them, and records damage."""

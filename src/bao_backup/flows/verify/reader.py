@@ -1,0 +1,339 @@
+"""The one way to read a stored backup: every chunk is verified, and damage is confirmed and recorded.
+
+A failure is the backup's fault only if a second reading returns the same bytes. Otherwise nothing is known.
+An encrypted backup is decrypted here, with the identities of the context.
+
+Downloads a backup, and verifies it at the same time.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+
+from bao_backup.core.catalog.receipt import Fingerprint
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.configuration import NotASnapshotError, SnapshotPackedError
+from bao_backup.core.errors.keys import IdentityError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectChangedError,
+    ReadingsDifferError,
+    StorageError,
+)
+from bao_backup.core.errors.verification import (
+    ArchiveError,
+    ArchiveTruncatedError,
+    DecryptedDiffersError,
+    StoredDiffersError,
+)
+from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.snapshot.reader import GZIP_MAGIC, ArchiveReader
+from bao_backup.core.snapshot.wrapping import HEAD_SIZE, find_wrapping, unpack_command, unpacked_name
+from bao_backup.core.text import short_recipient
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import (
+    Readable,
+    compare,
+    fed_chunks,
+    needs_identity,
+    read_receipt,
+    read_small,
+    stored_chunks,
+)
+from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt, none_fits
+from bao_backup.flows.verify.damage import record_damage
+from bao_backup.flows.verify.source import Recorder, SnapshotSource, find_object, find_receipt
+from bao_backup.ports import Store
+
+_OF_STORES = "do not restore this backup; take a new one, and find out who else writes to the store"
+_OF_FILES = "do not restore this file; get a complete one from the download command or the server"
+
+
+def read_chunks(
+    source: SnapshotSource, reader: ArchiveReader | None = None, *, piece: int = 0
+) -> Generator[bytes, None, None]:
+    """Yield the chunks of a snapshot. Only a normal end means that it is whole, and equals its receipt.
+
+    Args:
+        source: the snapshot.
+        reader: verifies the chunks. Pass one to get the records, or the contents from its `finish`.
+        piece: the largest chunk to yield, in bytes. 0: as the store returns them.
+
+    Raises:
+        ArchiveError, StoredDiffersError: the snapshot is bad. A backup with a receipt is recorded as damaged.
+        StorageError, NotASnapshotError, IdentityError: it was not checked.
+    """
+    reader = reader or ArchiveReader(counted=False)
+    try:
+        decrypts = needs_identity(source.store, source.stored.key, source.context.identities)
+        yield from (_read_decrypted if decrypts else _read_plain)(source, reader, piece)
+    except (ArchiveError, StoredDiffersError, StorageError, IdentityError) as error:
+        if source.failures is not None:
+            source.failures.append(error)
+        raise
+
+
+def _read_plain(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
+    try:
+        yield from fed_chunks(stored_chunks(source.store, source.stored, source.context), reader, piece)
+        contents = reader.finish()
+        if source.receipt is not None:
+            compare(source.receipt, contents)
+    except (ArchiveError, StoredDiffersError) as error:
+        raise _verdict(source, reader, error) from error
+
+
+def read_contents(source: SnapshotSource, reader: ArchiveReader | None = None) -> Contents:
+    """Read and verify a whole snapshot, and return its contents. Raises as `read_chunks`."""
+    reader = reader or ArchiveReader()
+    deque(read_chunks(source, reader), maxlen=0)
+    return reader.finish()
+
+
+def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
+    """Yield an encrypted backup as it is stored. Only a normal end means that it equals its receipt.
+
+    It needs no key. Raises as `read_chunks`.
+    """
+    if source.receipt is None:
+        raise _no_identity(source, "the backup is encrypted, and has no receipt to compare it with")
+    first = Tally()
+    yield from first.count(stored_chunks(source.store, source.stored, source.context))
+    try:
+        compare(source.receipt, first.fingerprint)
+    except StoredDiffersError as error:
+        raise _verdict_of_encrypted(source, first, error) from error
+
+
+def check_backup(source: SnapshotSource) -> Contents | None:
+    """Verify a backup as far as the identities allow. None: it was not decrypted. Raises as `read_chunks`."""
+    if source.context.identities or not needs_identity(source.store, source.stored.key, ()):
+        return read_contents(source)
+    deque(read_ciphertext(source), maxlen=0)
+    return None
+
+
+def verify_listed(source: SnapshotSource) -> None:
+    """Verify the whole snapshot after a listing of a part: a wrong bit in a path hides its record."""
+    read_contents(source, ArchiveReader(counted=False))
+
+
+@contextmanager
+def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Iterator[None]:
+    """Verify the whole snapshot before one of these errors is raised, and raise its damage instead.
+
+    For work that reads only a part: there, a wrong bit looks like a wrong key or a missing secret.
+    """
+    try:
+        yield
+    except errors:
+        source.context.reporter.report(f"reading all of {source.name}, to rule out damage")
+        try:
+            read_contents(source, ArchiveReader(counted=False))
+        except ReadingsDifferError:
+            raise  # the first error may come from changed bytes, too
+        except StorageError as failure:
+            source.context.reporter.report(f"warning: damage is not ruled out: {failure.why}")
+        raise
+
+
+def unknown_format(source: SnapshotSource, error: BaoBackupError) -> NotASnapshotError:
+    """The error for a whole snapshot that cannot be parsed."""
+    why = f"the checksums match, but the format is unknown: {error.why}"
+    return NotASnapshotError(f"read {source.name}", why, hint="a newer bao-backup may support the format")
+
+
+def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
+    if not source.context.identities:
+        raise _no_identity(source, "the backup is encrypted, and no identity was given")
+    first, receipt = Tally(), source.receipt
+    stored = first.count(stored_chunks(source.store, source.stored, source.context))
+    try:
+        with closing(decrypt(stored, source.context.identities, source.name)) as chunks:
+            yield from fed_chunks(chunks, reader, piece)
+        contents = reader.finish()
+        if receipt is not None:
+            compare(receipt, first.fingerprint)
+            compare(receipt.before_encryption(), contents)
+    except (ArchiveError, StoredDiffersError, IdentityError) as error:
+        raise _verdict_of_encrypted(source, first, error) from error
+
+
+def _no_identity(source: SnapshotSource, why: str) -> IdentityError:
+    recipients = source.receipt.recipients if source.receipt else ()
+    names = ", ".join(map(short_recipient, recipients))
+    whom = f"; its recipients are {names}" if names else ""
+    return none_fits(f"read {source.name}", f"not checked: {why}{whom}", source.context.identities)
+
+
+def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackupError) -> BaoBackupError:
+    """As `_verdict`. A wrong bit in the header looks like a wrong identity, so that is read again, too."""
+    doing, receipt, context = f"read {source.name}", source.receipt, source.context
+    stored, plain, again = Tally(), Tally(), _Beginning(first)
+    chunks = again.watch(stored.count(stored_chunks(source.store, source.stored, context)))
+    try:
+        context.reporter.report(f"{error.why}: reading it again to confirm")
+        if context.identities:
+            with suppress(ArchiveError, IdentityError):
+                deque(plain.count(decrypt(chunks, context.identities, source.name)), maxlen=0)
+        deque(chunks, maxlen=0)
+        if receipt is not None and read_receipt(source.store, source.stored.key) != receipt:
+            return ObjectChangedError(doing, "the receipt was replaced during the read")
+    except StorageError as failure:
+        return _unconfirmed(doing, error, failure)
+    if stored.size != source.stored.size or not again.same or (first.ended and first.size != stored.size):
+        return _unconfirmed(doing, error)
+    return _confirmed(source, error, stored.fingerprint, plain.fingerprint if plain.ended else None)
+
+
+def _confirmed(
+    source: SnapshotSource, error: BaoBackupError, stored: Fingerprint, plain: Fingerprint | None
+) -> BaoBackupError:
+    """The verdict on an encrypted object that was read twice. `plain`: what it decrypts to, if it does."""
+    receipt = source.receipt
+    if receipt is not None:
+        try:
+            compare(receipt, stored)
+        except StoredDiffersError as wrong:
+            return record_damage(source, StoredDiffersError(wrong.doing, wrong.why, hint=_OF_STORES))
+    if isinstance(error, IdentityError):
+        return _no_identity(source, "none of the given identities can decrypt it")
+    if receipt is None:
+        return ArchiveError(f"verify {source.name}", error.why, hint=_OF_FILES, details=error.details)
+    if plain == receipt.plain:
+        return unknown_format(source, error)
+    why = f"the decrypted snapshot does not match the receipt: {error.why}"
+    return record_damage(source, DecryptedDiffersError(f"verify {source.name}", why, hint=_OF_STORES))
+
+
+class _Beginning:
+    """Finds out whether a second reading begins with the bytes of the first."""
+
+    def __init__(self, first: ArchiveReader | Tally) -> None:
+        self._first, self._digest = first, hashlib.sha256()
+
+    def watch(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
+        left = self._first.size
+        for chunk in chunks:
+            self._digest.update(chunk[: max(left, 0)])
+            left -= len(chunk)
+            yield chunk
+
+    @property
+    def same(self) -> bool:
+        return self._digest.hexdigest() == self._first.sha256
+
+
+def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None = None) -> StorageError:
+    why = f"not checked: the first read failed ({error.why}), and"
+    if failure is None:
+        return ReadingsDifferError(doing, f"{why} a second read did not confirm the failure")
+    why = f"{why} a second read was not possible: {failure.why}"
+    return type(failure)(doing, why, hint=failure.hint, details=failure.details)
+
+
+def _verdict(
+    source: SnapshotSource, first: ArchiveReader, error: ArchiveError | StoredDiffersError
+) -> BaoBackupError:
+    """The error to raise after a failed reading. Reads the object again, and records confirmed damage."""
+    doing = f"read {source.name}"
+    try:
+        if source.receipt is None and (other := _other_format(source, error)):
+            return other
+        source.context.reporter.report(f"{error.why}: reading it again to confirm")
+        same, whole = _read_again(source, first)
+        if source.receipt is not None and read_receipt(source.store, source.stored.key) != source.receipt:
+            return ObjectChangedError(doing, "the receipt was replaced during the read")
+    except StorageError as failure:
+        return _unconfirmed(doing, error, failure)
+    # A first reading that only ended early has the same beginning as a whole second one.
+    if not same or (whole and isinstance(error, ArchiveTruncatedError | StoredDiffersError)):
+        return _unconfirmed(doing, error)
+    if whole:
+        return unknown_format(source, error)
+    hint = _OF_STORES if source.store.location else _OF_FILES
+    doing = f"verify {source.name}" if isinstance(error, ArchiveError) else error.doing
+    return record_damage(source, type(error)(doing, error.why, hint=hint, details=error.details))
+
+
+def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupError | None:
+    """The error for data that is no plain snapshot of OpenBao or Vault. None if it begins as one."""
+    doing = f"read {source.name}"
+    head = read_small(source.store, source.stored.key, HEAD_SIZE)[:HEAD_SIZE]
+    if head.startswith(AGE_MAGIC) and source.stored.key.endswith(".snap.age"):
+        return _no_identity(source, "the backup is encrypted, and no identity was given")
+    layers, consul, unrelated = find_wrapping(head)
+    if consul:
+        hint = "restore it with consul snapshot restore; bao-backup reads Raft snapshots of OpenBao and Vault"
+        return NotASnapshotError(doing, "this is a Consul snapshot", hint=hint)
+    if layers and not unrelated:
+        file, fetch = source.stored.key, ""
+        if source.store.location:
+            file = file.rpartition("/")[2]
+            fetch = f"{source.command('download', '--unverified', source.stored.key, f'./{file}')} && "
+        why = f"not checked: another program packed it ({', then '.join(each.name for each in layers)})"
+        if head.startswith(AGE_MAGIC):
+            why += ", and no --identity is given"
+        hint = f"unpack it, then use {unpacked_name(file)}: {fetch}{unpack_command(layers, file)}"
+        return SnapshotPackedError(doing, why, hint=hint)
+    if unrelated or not GZIP_MAGIC.startswith(head[: len(GZIP_MAGIC)]):
+        hint = "this is not a snapshot, or is packed in an unknown format; the `file` command may identify it"
+        return ArchiveError(f"verify {source.name}", error.why, hint=hint)
+    return None
+
+
+def _read_again(source: SnapshotSource, first: ArchiveReader) -> tuple[bool, bool]:
+    """Whether the whole object arrives and begins with the bytes of `first`, and whether it is whole."""
+    reader, stored, again = ArchiveReader(counted=False), Tally(), _Beginning(first)
+    for chunk in again.watch(stored.count(stored_chunks(source.store, source.stored, source.context))):
+        if source.receipt is None:
+            with suppress(ArchiveError):  # `finish` raises it again
+                reader.feed(chunk)
+    same = stored.size == source.stored.size and again.same
+    if source.receipt is not None:  # a newer version may have verified a format that this one refuses
+        return same, stored.fingerprint == source.receipt.stored
+    try:
+        reader.finish()
+    except ArchiveError:
+        return same, False
+    return same, True
+
+
+def open_download(
+    store: Readable, key: str, context: RunContext, recorder: Recorder | None = None
+) -> SnapshotSource:
+    """The backup with its receipt. One without a readable receipt is only compared with its own checksums."""
+    stored, missing = find_object(store, key, recorder or Recorder()), f"{key} has no receipt"
+    try:
+        receipt = find_receipt(store, key)
+    except ObjectArchivedError:
+        receipt, missing = None, f"warning: the receipt of {key} is archived"
+    if receipt is None:
+        context.reporter.report(f"{missing}: verified against its internal checksums only")
+    return SnapshotSource(store, stored, context, receipt, recorder)
+
+
+def download(source: SnapshotSource, write: Callable[[bytes], object]) -> Contents:
+    """Pass each chunk to `write`. Returns the verified contents.
+
+    The written data is only complete after a normal return. Raises as `read_chunks` otherwise.
+    """
+    source.context.reporter.report(f"reading {source.name}")
+    reader = ArchiveReader()
+    for chunk in read_chunks(source, reader):
+        write(chunk)
+    return reader.finish()
+
+
+def download_unverified(store: Store, key: str, write: Callable[[bytes], object], context: RunContext) -> int:
+    """Pass each chunk of any object to `write`, and return its size. For packed and damaged snapshots."""
+    stored, size = store.head(key), 0
+    for chunk in store.get(key, etag=stored.etag):
+        context.cancellation.raise_if_cancelled()
+        write(chunk)
+        size += len(chunk)
+        context.reporter.progress(size, stored.size)
+    return size

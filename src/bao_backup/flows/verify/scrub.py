@@ -1,0 +1,113 @@
+"""Reads stored backups again in turn, and records when each was read."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Sequence
+from datetime import datetime
+
+from bao_backup.core.attestations.predicates import ReadBackup
+from bao_backup.core.attestations.statement import AttestationKind, PublicKey
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import AttestationName
+from bao_backup.core.errors.base import DeadlineError
+from bao_backup.core.errors.storage import (
+    ObjectArchivedError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageKeyError,
+)
+from bao_backup.core.errors.verification import StoredDiffersError, VerificationError
+from bao_backup.core.values import Value
+from bao_backup.core.verify.scrub import ScrubPlan, fits
+from bao_backup.flows.attestations.statements import read_statement
+from bao_backup.flows.storage.read import Readable, concurrently
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, failed_verdict
+
+#: Such backups are due again at each scrub. They cost nothing, or else they would take the whole budget.
+_REFUSED = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}
+
+
+class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """The backups that one scrub read, and those left for the next."""
+
+    backups: tuple[VerifiedBackup, ...]
+    #: Failures of the backups that an earlier reading found damaged, and that this scrub did not read.
+    damaged: tuple[VerifiedBackup, ...] = ()
+    #: How many more are due.
+    postponed: int
+    #: How many of these were not read for longer than the policy allows, without damaged ones.
+    overdue: int
+    #: The keys of due backups that were not read: they, or their receipts, are in an archive tier.
+    archived: tuple[str, ...] = ()
+    #: When a backup was last read and was right, in this scrub or before it. None: not as far as it knows.
+    last_verified: datetime | None = None
+    #: Whether an objective required a reading, and no backup could be read.
+    nothing_to_read: bool = False
+    #: How many backups the cluster has in this target.
+    stored: int = 0
+    #: After a failure: how many of them are recorded as damaged, or lost. None: unknown.
+    recorded_damage: int | None = None
+
+
+def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
+    """Read the chosen backups. After the deadline, the rest is left to the next scrub.
+
+    Raises DeadlineError if there was no time for even one backup, InterruptedRunError after a signal.
+    """
+    read: list[VerifiedBackup] = []
+    archived = list(plan.archived)
+    left, spent = deque((*plan.chosen, *plan.postponed)), 0
+    try:
+        while left and fits(left[0], spent, plan.max_bytes):
+            (verified,) = flow.verify_all([left[0]])
+            backup = left.popleft()
+            spent += 0 if verified.reason in _REFUSED else backup.size
+            if verified.reason == ObjectArchivedError.reason:
+                archived.append(backup)
+            # Retention may delete a backup meanwhile. It deletes the receipt first, so none is lost.
+            elif verified.reason != ObjectNotFoundError.reason or backup.lost:
+                read.append(verified)
+    except DeadlineError:
+        if not read:
+            raise
+    beyond_plan = max(len(plan.postponed) - len(left), 0)
+    return ScrubOutcome(
+        backups=tuple(read),
+        damaged=tuple(still_damaged(backup.key) for backup in (*left, *archived) if backup.damaged),
+        postponed=len(left),
+        overdue=max(plan.overdue - beyond_plan, 0),
+        archived=tuple(backup.key for backup in archived),
+        last_verified=plan.last_verified,
+        nothing_to_read=plan.at_least_one and not read,
+        stored=plan.stored,
+    )
+
+
+def still_damaged(key: str) -> VerifiedBackup:
+    """The verdict on a backup that is recorded as damaged, and was not read again."""
+    return failed_verdict(key, StoredDiffersError(f"verify {key}", "an earlier check found it damaged"))
+
+
+def trusted_readings(
+    store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
+) -> dict[str, datetime]:
+    """When each backup was last read, by statements that a trusted key signed.
+
+    Anyone who may write to the store could otherwise keep a backup from being read.
+    """
+    if not trusted:
+        return {}
+    by_key = {backup.key: backup for backup in backups}
+
+    def last(key: str) -> datetime:
+        for moment in reversed(by_key[key].verified):
+            try:
+                name = AttestationName(key, AttestationKind.VERIFIED, moment)
+                if moment <= now and read_statement(store, name, ReadBackup, trusted):
+                    return moment
+            except (VerificationError, ObjectNotFoundError, ObjectArchivedError):
+                continue
+        return by_key[key].modified
+
+    return concurrently(last, list(by_key))

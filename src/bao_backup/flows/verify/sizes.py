@@ -1,0 +1,26 @@
+"""Compares the sizes of stored backups with their receipts. It reads no snapshot."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.errors.storage import ObjectArchivedError, ObjectNotFoundError
+from bao_backup.core.errors.verification import ReceiptVersionError, VerificationError
+from bao_backup.flows.storage.read import Readable, read_receipt
+
+
+def find_wrong_sizes(store: Readable, backups: Iterable[StoredBackup]) -> list[str]:
+    """A line for each backup that its receipt does not confirm. Raises StorageError."""
+    faults = []
+    for backup in backups:
+        try:
+            size = read_receipt(store, backup.key).size
+        except (ObjectNotFoundError, ObjectArchivedError, ReceiptVersionError):
+            continue  # retention has deleted it since the listing, or nothing can be said of it
+        except VerificationError as error:
+            faults.append(f"{backup.key} is not usable: {error.why}")
+        else:
+            if size != backup.size:
+                faults.append(f"{backup.key} has {backup.size} bytes, but its receipt says {size}")
+    return faults

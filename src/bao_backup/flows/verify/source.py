@@ -1,0 +1,106 @@
+"""A snapshot in a store or a file, with what is needed to judge it and to record the verdict."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from bao_backup.core.attestations.statement import SigningKey
+from bao_backup.core.catalog.receipt import Receipt
+from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.documents.secondary_targets import PRIMARY
+from bao_backup.core.documents.target import Target
+from bao_backup.core.documents.target_url import format_target_url
+from bao_backup.core.errors.base import BaoBackupError
+from bao_backup.core.errors.storage import ObjectNotFoundError, StorageError
+from bao_backup.core.errors.verification import VerificationError
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import Readable, read_receipt
+
+
+@dataclass(frozen=True)
+class Recorder:
+    """How damage is recorded."""
+
+    #: The store's settings, for the commands that messages print.
+    target: Target | None = None
+    #: Loads the key that signs the record. It is called only when there is damage.
+    signing_key: Callable[[], SigningKey | None] | None = None
+    #: By a backup's key: which other target has a good copy, and how to repair it from there. May be empty.
+    describe_repair: Callable[[str], str] = lambda _key: ""
+    #: The folder or file with the store's credentials, for the same commands. Empty: the environment.
+    credentials: str = ""
+    #: The target's name in the document, for the same commands.
+    target_name: str = PRIMARY
+
+
+@dataclass(frozen=True)
+class SnapshotSource:
+    """A stored snapshot that can be read several times, with `reading.read_chunks`."""
+
+    store: Readable
+    #: The object as it was found. A changed object is refused.
+    stored: Stored
+    context: RunContext
+    #: None for a file, and for an object without a receipt. Neither counts as good, so nothing is recorded.
+    receipt: Receipt | None = None
+    recorder: Recorder | None = None
+    #: `read_chunks` adds its errors, so that `stand_ins.read_any` knows which copy failed.
+    failures: list[BaoBackupError] | None = field(default=None, compare=False)
+
+    @property
+    def name(self) -> str:
+        """The path, or the store's location with the key, for messages."""
+        return f"{self.store.location}/{self.stored.key}" if self.store.location else self.stored.key
+
+    def command(self, name: str, *arguments: str) -> str:
+        """The shell command `bao-backup NAME ARGUMENTS`, with the options that select this store."""
+        target = self.recorder.target if self.recorder else None
+        options: tuple[str, ...] = ()
+        if target is not None and is_backup_key(self.stored.key):
+            *before, namespace, cluster, _ = self.stored.key.split("/")
+            url = format_target_url(replace(target, path_prefix="/".join(before)))
+            options = ("--target", url, "--cluster", f"{namespace}/{cluster}")
+        elif target is not None:
+            options = ("--target", format_target_url(target))
+        if self.recorder and self.recorder.credentials:
+            options += ("--credentials", self.recorder.credentials)
+        return shlex.join(("bao-backup", name, *options, *arguments))
+
+
+def find_object(store: Readable, key: str, recorder: Recorder) -> Stored:
+    """As `store.head`. The error for a lost backup names the target that still has it."""
+    try:
+        return store.head(key)
+    except ObjectNotFoundError as error:
+        if repair := recorder.describe_repair(key):
+            raise ObjectNotFoundError(error.doing, error.why, hint=repair) from error
+        raise
+
+
+def find_receipt(store: Readable, key: str) -> Receipt | None:
+    """The receipt of the object `key`. None if it has none. Raises as `read_receipt` otherwise."""
+    if not store.location or not is_backup_key(key):
+        return None  # a file, or another tool's snapshot: a .json beside it is not ours
+    try:
+        return read_receipt(store, key)
+    except ObjectNotFoundError:
+        return None
+
+
+def open_source(
+    store: Readable, stored: Stored, context: RunContext, recorder: Recorder | None = None
+) -> SnapshotSource:
+    """The snapshot with its receipt. An unreadable receipt is a warning: the backup may still be whole."""
+    try:
+        receipt = find_receipt(store, stored.key)
+    except (StorageError, VerificationError) as error:
+        receipt = None
+        context.reporter.report(
+            f"warning: {stored.key} is verified against its internal checksums only: {error.summary}"
+        )
+    return SnapshotSource(store, stored, context, receipt, recorder)

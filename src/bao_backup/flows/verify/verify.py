@@ -1,0 +1,188 @@
+"""Reads stored backups again and verifies them. Adopts those without a receipt.
+
+The result is written beside the backup: when it was verified, or that it is damaged. A damaged backup does
+not count as good until a later reading succeeds.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import replace
+from enum import StrEnum
+
+from msgspec.structs import asdict
+
+from bao_backup import __version__
+from bao_backup.core.attestations.statement import AttestationKind, SigningKey
+from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
+from bao_backup.core.catalog.names import is_encrypted, named_statements, receipt_key
+from bao_backup.core.catalog.receipt import (
+    EncryptedContents,
+    Receipt,
+    Verification,
+    adopted_receipt,
+    encode_receipt,
+    identity_of,
+)
+from bao_backup.core.catalog.unmanaged import is_backup_key
+from bao_backup.core.errors.base import BaoBackupError, InterruptedRunError
+from bao_backup.core.errors.storage import ObjectExistsError, StorageError
+from bao_backup.core.errors.verification import DecryptedDiffersError
+from bao_backup.core.snapshot.contents import Contents
+from bao_backup.core.storage.objects import Stored
+from bao_backup.core.values import Value
+from bao_backup.core.verify.levels import Level
+from bao_backup.flows.attestations.statements import record_reading
+from bao_backup.flows.run_context import RunContext
+from bao_backup.flows.storage.read import compare, needs_identity, read_back, read_receipt
+from bao_backup.flows.verify.damage import WRONG_BYTES, clear_damage, still_bad
+from bao_backup.flows.verify.reader import check_backup
+from bao_backup.flows.verify.source import Recorder, SnapshotSource, find_object, find_receipt
+from bao_backup.ports import Store
+
+_TOOL = f"bao-backup {__version__}"
+
+
+class VerifyVerdict(StrEnum):
+    """The result of reading a backup again."""
+
+    PROVEN = "Proven"
+    ADOPTED = "Adopted"
+    #: Read here, and stored whole in a second target.
+    COPIED = "Copied"
+    FAILED = "Failed"
+
+    @property
+    def label(self) -> str:
+        """The verdict in a table. JSON has the value."""
+        return Level.VERIFIED.capitalize() if self is VerifyVerdict.PROVEN else self.value
+
+
+class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
+    """One backup, read again."""
+
+    key: str
+    verdict: VerifyVerdict
+    size: int = 0
+    sha256: str = ""
+    reason: str = ""
+    #: The reason of a failure. For a good backup, why the result could not be written.
+    message: str = ""
+    exit_code: int = 0
+    #: Whether an encrypted backup was decrypted, and not only compared with its receipt. None: it is plain.
+    decrypted: bool | None = None
+
+
+def verdicts_of(
+    backups: Iterable[StoredBackup], read: Callable[[StoredBackup], VerifiedBackup]
+) -> Iterator[VerifiedBackup]:
+    """Yield what `read` returns for each backup. A failure does not stop the others, but a signal does."""
+    for backup in backups:
+        try:
+            yield read(backup)
+        except InterruptedRunError:
+            raise
+        except BaoBackupError as error:
+            yield failed_verdict(backup.key, error)
+
+
+def failed_verdict(key: str, error: BaoBackupError) -> VerifiedBackup:
+    """The verdict on a backup with this error."""
+    return VerifiedBackup(
+        key=key,
+        verdict=VerifyVerdict.FAILED,
+        reason=error.reason,
+        message=error.message,
+        exit_code=error.exit_code,
+    )
+
+
+class VerifyFlow:
+    """Reads whole objects, one after the other, and compares each with its checksums and its receipt."""
+
+    def __init__(
+        self,
+        namespace: str,
+        name: str,
+        store: Store,
+        context: RunContext,
+        signing_key: SigningKey | None = None,
+        recorder: Recorder | None = None,
+    ) -> None:
+        """`signing_key` signs what is written beside the backups. `recorder` words the next steps."""
+        self._namespace = namespace
+        self._name = name
+        self._store = store
+        self._context = context
+        self._signing_key = signing_key
+        self._recorder = replace(recorder or Recorder(), signing_key=lambda: signing_key)
+
+    def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
+        """Yield a verdict for each backup, as `verdicts_of`."""
+        return verdicts_of(backups, lambda backup: self.verify(backup.key, damaged=_has_damage(backup)))
+
+    def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
+        """Verify the stored bytes of `key` and its receipt. Write a receipt if there is none.
+
+        `damaged`: it is recorded as damaged. It counts as good again if its bytes were the reason, and are
+        whole now. Raises as `read_chunks`, and VerificationError for damage that bytes cannot rule out.
+        """
+        store = self._store
+        self._context.reporter.report(f"reading {store.location}/{key}")
+        head = find_object(store, key, self._recorder)
+        receipt = find_receipt(store, key)
+        source = SnapshotSource(store, head, self._context, receipt, self._recorder)
+        contents = check_backup(source)
+        if contents is not None and not is_backup_key(key):
+            note = "intact; another tool stored it, so it gets no receipt and does not count as a backup"
+            return VerifiedBackup(
+                key=key,
+                verdict=VerifyVerdict.PROVEN,
+                size=contents.size,
+                sha256=contents.sha256,
+                message=note,
+                decrypted=needs_identity(store, key, self._context.identities) or None,
+            )
+        if contents is not None and receipt is None:
+            source = replace(source, receipt=self._adopt(head, contents))
+        assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
+        decrypted = contents is not None and is_encrypted(key)
+        ruled_out = (*WRONG_BYTES, DecryptedDiffersError) if decrypted else WRONG_BYTES
+        if damaged and (stays := clear_damage(source, *ruled_out)):
+            raise still_bad(source, stays)
+        return VerifiedBackup(
+            key=key,
+            verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
+            size=source.receipt.size,
+            sha256=source.receipt.sha256,
+            message=self._record(head, source.receipt.sha256, decrypted=decrypted),
+            decrypted=decrypted if is_encrypted(key) else None,
+        )
+
+    def _record(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
+        """Write when the backup was read. Returns why that failed; empty if it did not."""
+        try:
+            now = self._context.clock.now()
+            record_reading(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
+        except StorageError as error:
+            return f"intact, but the verification could not be recorded: {error.why}"
+        return ""
+
+    def _adopt(self, stored: Stored, contents: Contents) -> Receipt:
+        key = stored.key
+        if is_encrypted(key):  # an age file does not name its recipients
+            read = read_back(self._store, stored, self._context)
+            contents = EncryptedContents(**asdict(contents), stored=read, recipients=())
+        proven = Verification(level=VerifyLevel.FULL, time=self._context.clock.now())
+        cluster = identity_of(self._namespace, self._name, None)
+        receipt = adopted_receipt(key, contents, cluster, proven, _TOOL)
+        try:
+            self._store.create(receipt_key(key), encode_receipt(receipt))
+        except ObjectExistsError:
+            compare(read_receipt(self._store, key), receipt.stored)
+        return receipt
+
+
+def _has_damage(backup: StoredBackup) -> bool:
+    """Whether a record of damage counts, or will count once the backup has a receipt again."""
+    return not backup.proven and bool(named_statements(backup.attestations, {AttestationKind.DAMAGED}))

@@ -1,0 +1,104 @@
+"""Lays out an error: one line for scripts and logs, a line for each part at a terminal.
+
+Turns a hint's `pip install` into the command that installs into this program's own environment.
+
+Users' `pip` belongs to another Python if pipx, uv or a package has installed bao-backup.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import sys
+
+from bao_backup.core.errors.base import CANNOT, BaoBackupError
+
+_CAUSE = "Cause: "
+_HINT = "Hint:  "
+
+#: Errors name an extra with a placeholder: the bare name may be a stranger's package in a public index.
+_INSTALL = re.compile(
+    r"pip install '(?:/path/to/bao-backup\[(?P<extras>[\w,]+)\]|(?P<library>botocore\[crt\]))'"
+)
+
+
+def errors_go_to_terminal() -> bool:
+    """Whether standard error is a terminal."""
+    return sys.stderr is not None and not sys.stderr.closed and sys.stderr.isatty()
+
+
+def format_error(error: BaoBackupError, *, terminal: bool, with_hint: bool = True) -> str:
+    """The text of an error of this process."""
+    if not terminal:
+        return f"bao-backup: {error.reason}: {error.message if with_hint else error.summary}"
+    return _lines(error.reason, error.headline, error.causes, error.hint if with_hint else "")
+
+
+def format_run_error(reason: str, message: str, *, terminal: bool) -> str:
+    """The text of an error that a manager's run reported. A status has only its reason and its message."""
+    if not terminal:
+        return f"bao-backup: {reason}: {message}"
+    headline, _, rest = message.partition(": ")
+    if not (headline.startswith(CANNOT) and rest):
+        headline, rest = "the run failed", message
+    cause, _, hint = rest.partition("; ")
+    return _lines(reason, headline, (cause,), hint)
+
+
+def _lines(reason: str, headline: str, causes: tuple[str, ...], hint: str) -> str:
+    # No wrapping and no final full stop: hints end in commands that people paste.
+    lines = [f"Error: {headline} ({reason})", _CAUSE + f"\n{' ' * len(_CAUSE)}".join(causes)]
+    if hint:
+        lines.append(_HINT + hint)
+    return "\n".join(lines)
+
+
+def with_install_commands(hint: str) -> str:
+    """The hint, with each of our `pip install` commands in the form that works here."""
+    return _INSTALL.sub(_install_command, hint)
+
+
+def _install_command(match: re.Match[str]) -> str:
+    requirement = _requirement(match["extras"]) if match["extras"] else shlex.quote(match["library"])
+    return f"{_installer()} {requirement}"
+
+
+def _installer() -> str:
+    from importlib.util import find_spec
+    from shutil import which
+
+    python = shlex.quote(sys.executable)
+    if find_spec("pip") is not None:
+        return f"{python} -m pip install"
+    if which("uv"):
+        return f"uv pip install --python {python}"
+    return f"pip --python {python} install"
+
+
+def _requirement(extras: str) -> str:
+    """What pip needs to install these extras from this program's origin: an index, git, a folder or a wheel.
+
+    Source: PyPA specifications, "Recording the Direct URL Origin of installed distributions".
+    """
+    import json
+    from importlib.metadata import PackageNotFoundError, distribution
+    from urllib.parse import unquote, urlsplit
+
+    name = "bao-backup"
+    try:
+        origin = json.loads(distribution(name).read_text("direct_url.json") or "{}")
+    except (PackageNotFoundError, ValueError):
+        origin = {}
+    url = str(origin.get("url", ""))
+    if not url:
+        return f"'{name}[{extras}]'"  # from an index, which has the extras, too
+    if vcs := origin.get("vcs_info"):
+        url = url.replace("file:///", "file://localhost/", 1)  # older pip demands a host
+        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # the same commit: this must be no upgrade
+    if origin.get("subdirectory"):
+        url += f"#subdirectory={origin['subdirectory']}"
+    if not url.startswith("file:") or "#" in url:
+        return shlex.quote(f"{name}[{extras}] @ {url}")
+    path = unquote(urlsplit(url).path)
+    return shlex.quote(f"{path if os.path.exists(path) else 'PATH-OF-THE-WHEEL'}[{extras}]")

@@ -1,9 +1,0 @@
-"""A bucket in memory behind the Store port, and faults for any store.
-
-It uses no file and no socket, and never replays recorded answers.
-"""
-
-from bao_backup.testing.store.faulty import Fault, FaultyStore, Method
-from bao_backup.testing.store.memory import MemoryStore
-
-__all__ = ["Fault", "FaultyStore", "MemoryStore", "Method"]

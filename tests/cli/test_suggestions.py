@@ -1,0 +1,86 @@
+"""Common first mistakes, and habits from other tools, get an answer that names the next step."""
+
+import re
+import shlex
+import subprocess
+from datetime import UTC, datetime
+
+import pytest
+from tests.cli.test_aliases import every_command
+
+from bao_backup.cli.commands.manager.status import _without_remedy
+from bao_backup.cli.printed_commands import options_by_name
+from bao_backup.cli.program import COMMANDS
+from bao_backup.cli.suggestions import COMMAND_HINTS, OPTION_HINTS
+from bao_backup.core.health.finding import Code, found
+
+
+@pytest.mark.parametrize(
+    ("typed", "mistake", "hint"),
+    [
+        ("snapshots", "no such command 'snapshots'", "run bao-backup list"),
+        ("describe x", "no such command 'describe'", "bao-backup show"),
+        ("operator raft snapshot save x", "no such command 'operator raft'", "bao-backup backup saves"),
+        ("secrets snapshots", "no such command 'snapshots'", "see bao-backup secrets --help"),
+        ("list --repo x", "no such option '--repo'", "use --target"),
+        ("list -n a", "no such option '-n'", "use --cluster NAMESPACE/NAME"),
+        ("list --kubernetes", "no such option '--kubernetes'", "give --target"),
+        ("status -n a", "no such option '-n'", "use --namespace"),
+        ("status -c a.yaml", "no such option '-c'", "needs no configuration"),
+        ("trigger --cluster a", "no such option '--cluster'", "as an argument"),
+        ("init -y", "no such option '-y'", "use --non-interactive"),
+        ("prune -y", "no such option '-y'", "does not ask"),
+        ("schema -r x", "no such option '-r'", "see bao-backup schema --help"),
+        ("secrets get secret/app", "missing argument 'PATH'", "name the backup first"),
+        ("secrets restore secret/app", "missing argument 'PATH'", "name the backup first"),
+        ("secrets history", "missing argument 'PATH'", "see bao-backup secrets history --help"),
+        ("serve", "--config is missing", "export BAO_BACKUP_CONFIG="),
+        ("drill", "--config is missing", "--target"),
+        ("list -format=json", "no such option '--format'", "use --output"),
+        ("-c a.yaml status", "no such option '-c'", "needs no configuration"),
+        ("list --target missing", "must begin with", "if you meant a folder"),
+        ("list --target s3:http://127.0.0.1:1/b", "must begin with", "?endpoint="),
+        ("list --target http://127.0.0.1:1/b", "must begin with", "?endpoint="),
+        ("list --target target --since yesterday", "'yesterday'", "one of these forms"),
+        ("backup --target target --address 127.0.0.1:1", "expected a URL", "begin the address with https://"),
+    ],
+)
+def test_a_mistake_gets_the_next_step(command, typed, mistake, hint):
+    """It stays an error."""
+    answer = command(*shlex.split(typed), config=None)
+    assert (answer.code, answer.out) == (1, "")
+    assert hint in answer.complaint.partition(mistake)[2]
+
+
+def test_every_hint_can_be_reached():
+    """No command has the foreign name, and some command lacks each foreign option but has ours."""
+    assert COMMANDS.keys().isdisjoint(name for names in COMMAND_HINTS for name in names)
+    commands = [
+        {*options_by_name(command), *(parameter.name for parameter in command.params)}
+        for command in every_command()
+    ]
+    for names, hints in OPTION_HINTS.items():
+        for needed in hints.keys() - {"--version"}:
+            assert any(needed in own and not own.issuperset(names) for own in commands), (names, needed)
+
+
+def test_a_missing_folder_is_created_by_the_printed_command(command, world):
+    """Its name is quoted for the shell."""
+    folder = str(world.folder / "my backups")
+    complaint = command("list", "--target", folder, config=None).complaint
+    subprocess.run(shlex.split(re.search("mkdir .*", complaint)[0]), check=True)
+    assert "has no backups" in command("list", "--target", folder, config=None).complaint
+
+
+@pytest.mark.parametrize(
+    ("remedy", "shown"),
+    [
+        ("replace the token; log in; then trigger a backup", "1 backup failed; the token is unknown"),
+        ("read the log", "1 backup failed; the token is unknown; replace the token; log in"),
+    ],
+)
+def test_status_prints_a_hint_once(remedy, shown):
+    """The table leaves it out only if the remedy below the table has it."""
+    message = "1 backup failed; the token is unknown; replace the token; log in"
+    finding = found(Code.BACKUP_FAILING, datetime(2026, 1, 1, tzinfo=UTC), message, remedy=remedy)
+    assert _without_remedy(finding) == shown

@@ -1,0 +1,86 @@
+"""The proof of an AWS identity: a request that only the token service understands, signed and complete."""
+
+from __future__ import annotations
+
+import json
+from base64 import b64decode
+from collections.abc import Mapping
+
+import pytest
+
+from bao_backup.cloud_auth import prove_identity
+from bao_backup.core.documents.auth import Auth
+from bao_backup.core.errors.configuration import ConfigurationError
+from bao_backup.core.errors.server import LoginError
+from bao_backup.core.server.auth_methods import AuthMethod
+
+KEYS = {
+    "AWS_ACCESS_KEY_ID": "AKIAEXAMPLE",
+    "AWS_SECRET_ACCESS_KEY": "PRIVATE",
+    "AWS_SESSION_TOKEN": "SESSION",
+}
+
+
+@pytest.fixture(autouse=True)
+def variables(monkeypatch: pytest.MonkeyPatch) -> None:
+    """An environment with keys."""
+    for name, value in KEYS.items():
+        monkeypatch.setenv(name, value)
+
+
+def decoded(proof: Mapping[str, str]) -> tuple[str, str, dict[str, str]]:
+    """URL, body and headers of the request."""
+    url, body, headers = (
+        b64decode(proof[f"iam_request_{name}"]).decode() for name in ("url", "body", "headers")
+    )
+    return url, body, json.loads(headers)
+
+
+@pytest.mark.parametrize(
+    ("region", "host", "scope"),
+    [
+        ("", "sts.amazonaws.com", "us-east-1"),
+        ("eu-central-1", "sts.eu-central-1.amazonaws.com", "eu-central-1"),
+        ("cn-north-1", "sts.cn-north-1.amazonaws.com.cn", "cn-north-1"),
+    ],
+)
+def test_the_request(region: str, host: str, scope: str) -> None:
+    """It asks who signed it, in the region that the server will ask. The secret key is not in it."""
+    proof = prove_identity(Auth(method=AuthMethod.AWS, role="backup", region=region))
+    url, body, headers = decoded(proof)
+    assert (proof["iam_http_request_method"], url) == ("POST", f"https://{host}/")
+    assert body == "Action=GetCallerIdentity&Version=2011-06-15"
+    assert headers["host"] == host
+    assert headers["x-amz-security-token"] == "SESSION"
+    assert f"/{scope}/sts/aws4_request, SignedHeaders=content-type;host;" in headers["authorization"]
+    assert "PRIVATE" not in json.dumps(headers)
+
+
+def test_the_server_that_it_is_for() -> None:
+    """The signature covers the header, so that no other server can use the request."""
+    _, _, headers = decoded(prove_identity(Auth(method=AuthMethod.AWS, role="r", audience="bao.example")))
+    assert headers["x-vault-aws-iam-server-id"] == "bao.example"
+    signed = headers["authorization"].partition("SignedHeaders=")[2].partition(",")[0]
+    assert "x-vault-aws-iam-server-id" in signed.split(";")
+
+
+def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error is one of the login. It does not advise to change the credentials of a store."""
+    for name in KEYS:
+        monkeypatch.delenv(name)
+    with pytest.raises(ConfigurationError, match="turns off the instance metadata service") as disabled:
+        prove_identity(Auth(method=AuthMethod.AWS, role="backup"))
+    monkeypatch.delenv("AWS_EC2_METADATA_DISABLED")
+    monkeypatch.setenv("AWS_EC2_METADATA_SERVICE_ENDPOINT", "http://127.0.0.1:9")
+    with pytest.raises(LoginError, match="no credentials were found") as caught:
+        prove_identity(Auth(method=AuthMethod.AWS, role="backup"))
+    assert caught.value.doing.startswith("log in to the server with aws auth")
+    for hint in (disabled.value.hint, caught.value.hint):
+        assert "give the machine or the pod an identity" in hint
+        assert "secretAccessKey" not in hint
+
+
+def test_a_region_that_is_none() -> None:
+    """It becomes a part of a host name."""
+    with pytest.raises(ConfigurationError, match="not a valid region name"):
+        prove_identity(Auth(method=AuthMethod.AWS, role="backup", region="x.example/"))

@@ -1,0 +1,47 @@
+"""The proof of a service account of Google Cloud: a token for one role of the server."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+from tests.harness.http_server import HttpResponse
+from tests.harness.openbao.logins import TokenIssuer
+from tests.harness.storage.gcs_identities import EMAIL, AccountKey, GoogleMetadata
+
+from bao_backup.cloud_auth import prove_identity
+from bao_backup.core.documents.auth import Auth
+from bao_backup.core.errors.server import LoginError
+from bao_backup.core.server.auth_methods import AuthMethod
+
+AUTH = Auth(method=AuthMethod.GCP, role="backup")
+
+
+def test_the_identity_of_a_machine(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The metadata service is asked for a token that names the role, and the instance."""
+    issuer = TokenIssuer()
+    given = {"http://vault/backup": issuer.issue()}
+    with GoogleMetadata(identify=given.__getitem__) as metadata:
+        monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
+        assert prove_identity(AUTH) == {"jwt": given["http://vault/backup"]}
+
+
+def test_the_key_of_a_service_account(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
+    """It signs the token itself, for at most the quarter of an hour that a role accepts by default."""
+    key = AccountKey()
+    (tmp_path / "key.json").write_text(key.file, encoding="utf-8")
+    monkeypatch.setenv("GOOGLE_APPLICATION_CREDENTIALS", str(tmp_path / "key.json"))
+    claims = key.claims(prove_identity(AUTH)["jwt"])
+    assert (claims["sub"], claims["aud"]) == (EMAIL, "vault/backup")
+    assert 800 < claims["exp"] - time.time() <= 900
+
+
+def test_no_identity(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error is one of the login, and its hint is not about a store."""
+    with GoogleMetadata() as metadata:
+        metadata.override = HttpResponse(404)
+        monkeypatch.setenv("GCE_METADATA_HOST", metadata.host)
+        with pytest.raises(LoginError, match="access was refused") as caught:
+            prove_identity(AUTH)
+    assert "run on Google Cloud with a service account" in caught.value.hint

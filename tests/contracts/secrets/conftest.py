@@ -1,0 +1,77 @@
+"""One server of each program. It is filled with all scenarios, backed up once, and emptied."""
+
+from __future__ import annotations
+
+import tempfile
+from contextlib import ExitStack, nullcontext
+from dataclasses import dataclass
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+from tests.contracts.secrets.logins import review_token
+from tests.contracts.secrets.scenario import Mount, Site
+from tests.contracts.secrets.scenarios import SCENARIOS
+from tests.harness.http_server import HttpServer
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.logins import TokenIssuer
+from tests.harness.openbao.server_program import PROGRAMS, program
+from tests.harness.postgres import Postgres
+
+from bao_backup.adapters.openbao import route
+from bao_backup.api import Keys, OpenBackup, Server, open_snapshot
+from bao_backup.executor.secrets import branches
+
+
+class Services(NamedTuple):
+    """What the mounts of all servers talk to."""
+
+    postgres: Postgres
+    issuer: TokenIssuer
+    token_review: HttpServer
+
+
+@dataclass
+class Filled:
+    """An empty server, and the backup of what it had."""
+
+    site: Site
+    #: Its Unix socket: TLS handshakes would take most of a restore's time.
+    server: Server
+    backup: OpenBackup
+    #: By their kinds.
+    mounts: dict[str, list[Mount]]
+
+
+@pytest.fixture(scope="module")
+def servers(request, tmp_path_factory, authority):
+    """By the names of their programs. All restores from a backup read its roles from one throwaway server."""
+    filled, throwaways = {}, {}
+    # With -k, only the selected kinds are filled.
+    kinds = {item.callspec.params["kind"] for item in request.session.items if item.path == request.path}
+    with ExitStack() as stack, pytest.MonkeyPatch.context() as patch:
+        postgres, review = stack.enter_context(Postgres()), stack.enter_context(HttpServer(review_token))
+        services = Services(postgres, TokenIssuer(), review)
+        for name in PROGRAMS:
+            folder = tmp_path_factory.mktemp("contract")
+            # A short path: that of a socket has at most 107 bytes.
+            sockets = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="s-", dir="/tmp")))
+            cluster = stack.enter_context(
+                RaftCluster(folder, program(name), authority=authority, sockets=sockets)
+            )
+            site = Site(cluster, folder, capfd=None)
+            mounts = {kind: [*fill(site, services)] for kind, fill in SCENARIOS.items() if kind in kinds}
+            site.back_up()
+            for mount in (mount for of_kind in mounts.values() for mount in of_kind):
+                site.ask("DELETE", mount.call)
+            backup = open_snapshot(site.snapshot, Keys(unseal_keys=site.keys))
+            throwaways[cluster.binary] = stack.enter_context(backup.browse(server_binary=cluster.binary))
+            filled[name] = Filled(
+                site, Server((f"unix://{cluster.nodes[0].place.socket}",), site.token), backup, mounts
+            )
+        # No socket is a load balancer: `servers/balancers` tests the probes for one.
+        patch.setattr(route, "SAMPLES", 1)
+        patch.setattr(
+            branches, "serve_backup", lambda _source, _keys, binary: nullcontext(throwaways[binary])
+        )
+        yield filled

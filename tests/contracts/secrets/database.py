@@ -1,0 +1,45 @@
+"""Databases: a connection to PostgreSQL whose password only the server knows, and both kinds of roles."""
+
+import uuid
+
+from tests.contracts.secrets.scenario import Mount, Part, enable
+
+ENGINE = "database/"
+
+
+def fill(site, services):
+    """Each server has its own users, because it rotates their passwords."""
+    postgres = services.postgres
+    owner, fixed = (f"user_{uuid.uuid4().hex}" for _ in range(2))
+    postgres.execute(f"CREATE ROLE {owner} SUPERUSER LOGIN PASSWORD 'first'; CREATE ROLE {fixed} LOGIN")
+    enable(site, ENGINE, "database")
+    site.put_data(
+        f"{ENGINE}config/pg",
+        plugin_name="postgresql-database-plugin",
+        connection_url=postgres.url(),
+        username=owner,
+        password="first",
+        allowed_roles="app,fixed",
+    )
+    site.put_data(f"{ENGINE}rotate-root/pg")
+    creation = "CREATE ROLE \"{{name}}\" LOGIN PASSWORD '{{password}}'"
+    for name in ("app", "forbidden"):
+        site.put_data(f"{ENGINE}roles/{name}", db_name="pg", creation_statements=creation, default_ttl="1h")
+    site.put_data(f"{ENGINE}static-roles/fixed", db_name="pg", username=fixed, rotation_period="24h")
+
+    def creates_users(site):
+        lease = site.ask("GET", f"{ENGINE}creds/app")
+        login = lease["data"]["username"], lease["data"]["password"]
+        assert (postgres.admits(*login), lease["lease_duration"]) == (True, 3600)
+        site.put_data("sys/leases/revoke", lease_id=lease["lease_id"], sync=True)
+        assert site.status("GET", f"{ENGINE}creds/forbidden") >= 400
+
+    def knows_password(site):
+        assert postgres.admits(fixed, site.ask("GET", f"{ENGINE}static-creds/fixed")["data"]["password"])
+
+    parts = [
+        Part("config/pg", creates_users),
+        Part("roles/app", creates_users),
+        Part("static-roles/fixed", knows_password),
+    ]
+    yield Mount(ENGINE, parts)

@@ -1,0 +1,18 @@
+"""The scenario of each kind, by the type of its mount.
+
+A scenario gets a `Site` and the `Services`, fills mounts there, and yields each `Mount`.
+"""
+
+from tests.contracts.secrets import database, kv, logins, pki, ssh, transit
+
+SCENARIOS = {
+    "kv": kv.fill,
+    "transit": transit.fill,
+    "pki": pki.fill,
+    "ssh": ssh.fill,
+    "database": database.fill,
+    "approle": logins.fill_approle,
+    "jwt": logins.fill_jwt,
+    "kubernetes": logins.fill_kubernetes,
+    "cert": logins.fill_cert,
+}

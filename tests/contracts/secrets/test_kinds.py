@@ -1,0 +1,115 @@
+"""What `secrets restore` promises for every kind, within each product and across them. Use is the judge.
+
+A server can hold a part if the same scenario has made that part there. Any other part must be refused.
+"""
+
+from contextlib import contextmanager
+
+import pytest
+from tests.contracts.secrets.scenarios import SCENARIOS
+from tests.harness.errors import HarnessError
+from tests.harness.openbao.server_program import OPENBAO, PROGRAMS, VAULT
+
+from bao_backup.adapters.openbao.secrets.auth_methods import folders_of
+from bao_backup.adapters.openbao.secrets.kinds import KINDS
+from bao_backup.core.errors.keys import SecretNotWrittenError
+from bao_backup.core.secrets.roles import ROLE_FOLDERS
+
+pytestmark = pytest.mark.servers
+
+ALL_KINDS = ("kv", *KINDS, *ROLE_FOLDERS)
+#: From the backup's server to the restored one.
+ROUTES = [*((name, name) for name in PROGRAMS), (VAULT, OPENBAO), (OPENBAO, VAULT)]
+
+
+@pytest.mark.parametrize("kind", [*KINDS, *ROLE_FOLDERS])
+def test_each_part_of_a_kind_has_a_scenario(servers, kind):
+    """A new kind, or a new part of one, fails here first."""
+    assert kind in SCENARIOS
+    if kind in KINDS:
+        prefixes = [part.prefix for part in KINDS[kind].parts(None, "engine/")]
+    else:
+        prefixes = folders_of(None, "auth/method/", kind)
+    paths = [
+        part.path for server in servers.values() for mount in server.mounts[kind] for part in mount.parts
+    ]
+    assert [prefix for prefix in prefixes if not any(path.startswith(prefix) for path in paths)] == []
+
+
+@pytest.mark.parametrize(("source", "target"), ROUTES)
+@pytest.mark.parametrize("kind", ALL_KINDS)
+def test_mounts_come_back_whole_and_part_by_part(servers, kind, source, target):
+    """Each mount is restored into an empty server. Then each of its parts is lost, and restored alone."""
+    route = Route(servers[source], servers[target])
+    possible = {name_of(mount, part) for mount in servers[target].mounts[kind] for part in mount.parts}
+    for mount in servers[source].mounts[kind]:
+        parts = [part for part in mount.parts if name_of(mount, part) in possible]
+        foreign = [part for part in mount.parts if part not in parts]
+        try:
+            route.whole(mount, parts, foreign)
+            for part in foreign:
+                with naming(f"{mount.path}{part.path}, which the server cannot hold"):
+                    route.refused(mount, part)
+            for part in parts:
+                with naming(f"{mount.path}{part.path} alone"):
+                    route.alone(mount, part)
+        finally:
+            route.site.ask("DELETE", mount.call)
+
+
+class Route:
+    """Restores from one server's backup into another server."""
+
+    def __init__(self, source, target):
+        self.site, self._backup, self._binary = target.site, source.backup, source.site.cluster.binary
+        self._server = target.server
+
+    def whole(self, mount, parts, foreign):
+        """The restore fails if and only if the server cannot hold a part. The others work either way."""
+        if foreign:
+            with naming(f"all of {mount.path}"), pytest.raises(SecretNotWrittenError):
+                self._restore(mount.path, recursive=True, enable=True)
+        else:
+            self._restore(mount.path, recursive=True, enable=True)
+            again = self._restore(mount.path, recursive=True, enable=True)
+            assert [step for step in again.steps if step.action not in ("unchanged", "not compared")] == []
+        for part in parts:
+            with naming(f"{mount.path}{part.path} after the restore of its mount"):
+                part.use(self.site)
+
+    def refused(self, mount, part):
+        """Nothing of it is written in another form."""
+        with pytest.raises(SecretNotWrittenError):
+            self._restore(mount.path + part.path)
+        assert self.site.status("GET", mount.path + part.path) >= 400
+
+    def alone(self, mount, part):
+        """Its use fails after the loss, so it is the restore that makes it work."""
+        if part.lose:
+            part.lose(self.site)
+        else:
+            self.site.ask("DELETE", mount.path + part.path)
+        with pytest.raises((AssertionError, HarnessError)):
+            part.use(self.site)
+        self._restore(mount.path + part.path, overwrite=part.overwrite)
+        part.use(self.site)
+
+    def _restore(self, path, **options):
+        return self._backup.restore(
+            path, self._server, confirm=lambda _: True, server_binary=self._binary, **options
+        )
+
+
+def name_of(mount, part):
+    """The same on each server."""
+    return (mount.family or mount.path) + (part.name or part.path)
+
+
+@contextmanager
+def naming(what):
+    """Say in a failure which of the many parts it is about."""
+    try:
+        yield
+    except BaseException as error:
+        error.add_note(what)
+        raise

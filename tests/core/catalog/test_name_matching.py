@@ -1,0 +1,108 @@
+"""Which backups a typed name means."""
+
+from __future__ import annotations
+
+import pytest
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.name_matching import describe_candidates, find_backups, key_in, similar_backups
+from bao_backup.core.catalog.names import parse_key, short_name
+
+PREFIX = "team/default/prod"
+OLD = f"{PREFIX}/2026-11-21T02-00-00Z-5c7ad90e.snap"
+NEW = f"{PREFIX}/2026-11-22T02-00-00Z-5cf0000b.snap.age"
+SAFETY = f"{PREFIX}/pre-restore-2026-11-23T09-30-00Z-a1b2c3d4.snap"
+RESEALED = f"{PREFIX}/break-glass-2026-11-21T02-00-00Z-5c7ad90e.snap"
+
+
+def stored(*keys):
+    """Good backups with these keys."""
+    times = {key: parse_key(key, PREFIX).taken for key in keys}
+    return [StoredBackup(key=key, taken=at, size=1, modified=at, proven=True) for key, at in times.items()]
+
+
+BACKUPS = stored(OLD, NEW, SAFETY, RESEALED)
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        (NEW, [NEW]),
+        (NEW.removesuffix(".age"), [NEW]),
+        (f"{OLD}.age", [OLD]),
+        ("2026-11-21T02-00-00Z-5c7ad90e.snap", [OLD]),
+        ("2026-11-21t02-00-00z-5c7ad90e", [OLD]),
+        ("2026-11-22", [NEW]),
+        ("2026-11", [OLD, NEW]),
+        ("5c7ad90e", [OLD]),
+        ("5C7", [OLD]),
+        ("5c", [OLD, NEW]),
+        ("a", [SAFETY]),
+        ("break-glass-5c7ad90e", [RESEALED]),
+        ("break-glass-5", [RESEALED]),
+        (f"{PREFIX}/5cf", [NEW]),
+        (f"/{OLD}/", [OLD]),
+        (f"{OLD}.json", [OLD]),
+        (f"{NEW}.verified-2026-11-23T00-00-00Z.json", [NEW]),
+        (f"s3://bucket/{OLD}?endpoint=https://s3.example/x", [OLD]),
+        (f"azure://account/container/{NEW}.json", [NEW]),
+        (f"/var/backups/{OLD}", [OLD]),
+        ("2026-11-22 02:00:00Z", [NEW]),
+        ("2026-11-21T03:00:00+01:00", [OLD]),
+        ("2026", []),
+        ("c7ad90e", []),
+        ("b", []),
+        (OLD.replace("prod", "test"), []),
+        (f"s3://bucket/{OLD.replace('prod', 'test')}", []),
+        ("team/default/test/5c7", []),
+        ("/", []),
+        ("", []),
+    ],
+)
+def test_a_backup_is_found_by_what_was_printed(text, expected):
+    """Several if the name is ambiguous, and never one of another cluster."""
+    assert [backup.key for backup in find_backups(BACKUPS, text)] == expected
+
+
+def test_each_id_names_its_backup_alone():
+    """A break-glass copy has the digits of its original."""
+    for backup in BACKUPS:
+        assert find_backups(BACKUPS, short_name(backup.key)) == (backup,)
+    assert short_name("nightly/vault.snap") == "nightly/vault.snap"
+
+
+def test_a_break_glass_copy_without_its_original_has_the_plain_id_too():
+    """Retention may delete the original."""
+    assert [backup.key for backup in find_backups(stored(RESEALED), "5c7")] == [RESEALED]
+
+
+@pytest.mark.parametrize(
+    ("text", "key"),
+    [
+        ("5c7", f"{PREFIX}/5c7"),
+        (f"gs://bucket/{OLD}.json", OLD),
+        (f"/{OLD}", OLD),
+        ("other/default/test/x.snap", "other/default/test/x.snap"),
+        ("s3://bucket/nightly/x.snap", "s3://bucket/nightly/x.snap"),
+    ],
+)
+def test_a_name_becomes_a_key_without_a_listing(text, key):
+    """Objects of other folders keep their keys."""
+    assert key_in(PREFIX, text) == key
+
+
+def test_candidates_can_be_told_apart():
+    """By ID, or by file name where IDs repeat."""
+    assert describe_candidates(stored(OLD, NEW)) == (
+        "5c7ad90e (2026-11-21 02:00:00Z), 5cf0000b (2026-11-22 02:00:00Z)"
+    )
+    same_id = OLD.replace("11-21", "11-20")
+    assert describe_candidates(stored(OLD, same_id)).count("Z-5c7ad90e.snap") == 2
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"), [("a1b2c3d5", [SAFETY]), ("2026-11-22 02:00:07Z", [NEW]), ("ffffffff", [])]
+)
+def test_a_near_miss_has_a_suggestion(text, expected):
+    """One wrong digit, or a time between two slots."""
+    assert [backup.key for backup in similar_backups(BACKUPS, text)] == expected

@@ -1,0 +1,31 @@
+"""The history of slots stays small, and bears what other programs write."""
+
+from datetime import UTC, datetime, timedelta
+
+from bao_backup.core.documents.slot_history import KEPT_SLOTS, PastSlot, SlotState, read_history, with_slot
+
+SLOT = datetime(2026, 11, 22, 2, tzinfo=UTC)
+DONE = PastSlot(SLOT, SlotState.DONE, size=1 << 30, duration=timedelta(seconds=72.5))
+
+
+def test_only_the_last_slots_are_kept() -> None:
+    """In less than 1 KiB, with backups of 100 MiB."""
+    slots = [DONE._replace(slot=SLOT + timedelta(days=day), size=100 << 20) for day in range(100)]
+    history = ""
+    for each in slots:
+        history = with_slot(history, each)
+    assert read_history(history) == slots[-KEPT_SLOTS:]
+    assert len(history) < 1024
+
+
+def test_a_retry_replaces_its_slot() -> None:
+    """A slot that succeeded at the second attempt is done."""
+    assert read_history(with_slot(with_slot("", PastSlot(SLOT, SlotState.FAILED)), DONE)) == [DONE]
+
+
+def test_unknown_entries_are_kept_and_not_read() -> None:
+    """A later version may have written them."""
+    foreign = f"1:skipped:1:0:0 {'9' * 30}:done:1:0:0 nonsense"
+    history = with_slot(foreign, DONE)
+    assert history.startswith(foreign)
+    assert read_history(history) == [DONE]

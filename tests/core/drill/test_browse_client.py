@@ -1,0 +1,46 @@
+"""What the child of `browse` inherits, and how its shell is started."""
+
+import pytest
+
+from bao_backup.core.drill.browse_client import client_environment, shell_command
+
+
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("BAO_ADDR", "VAULT_TOKEN", "VAULT_AGENT_ADDR", "BAO_PROXY_ADDR", "VAULT_NAMESPACE", "VAULT_CACERT"),
+        *("BAO_TOKEN_PATH", "VAULT_CONFIG_PATH", "VAULT_HEADERS", "VAULT_WRAP_TTL", "BAO_OF_A_LATER_RELEASE"),
+        *("BAO_BACKUP_CONFIG", "BAO_BACKUP_SECRETS_RESTORE_TO", "BAO_BACKUP_BROWSE_UNSEAL_KEYS"),
+        *("BASH_ENV", "ENV", "PROMPT_COMMAND", "ZDOTDIR"),
+    ],
+)
+def test_no_setting_of_the_user_arrives(name):
+    """Nor start-up code, which could set one again."""
+    assert "production" not in client_environment({name: "production"}, "unix:///s", "t", "/f/c").values()
+
+
+def test_all_else_stays():
+    """The audit trail of a nested command, too. Both programs get the server."""
+    own = dict.fromkeys(("HOME", "PATH", "VAULT_FORMAT", "BAO_BACKUP_AUDIT_FILE", "MY_VAULT_X"), "mine")
+    found = client_environment(own, "unix:///s", "t", "/f/c")
+    assert found.items() >= own.items()
+    for prefix in ("BAO", "VAULT"):
+        settings = [found[f"{prefix}_{name}"] for name in ("ADDR", "TOKEN", "CONFIG_PATH")]
+        assert settings == ["unix:///s", "t", "/f/c"]
+
+
+@pytest.mark.parametrize(
+    ("command", "login_shell", "expected"),
+    [
+        ([], "/usr/bin/bash", ("/usr/bin/bash", "--norc")),
+        ([], "/bin/zsh", ("/bin/zsh", "-f")),
+        ([], "/opt/unknown-shell", ("/bin/sh",)),
+        ([], "", ("/bin/sh",)),
+        (["bash"], "/bin/zsh", ("bash", "--norc")),
+        (["bash", "-c", "true"], "/bin/zsh", None),
+        (["bao"], "/bin/zsh", None),
+    ],
+)
+def test_a_shell_reads_no_start_up_file(command, login_shell, expected):
+    """A shell whose options are unknown is not used."""
+    assert shell_command(command, login_shell) == expected

@@ -1,0 +1,59 @@
+"""What a backup from cron shows of the failures of other jobs."""
+
+import pytest
+from tests.core.reconcile.backup.world import at
+
+from bao_backup.core.notify.ledger import JobNotes
+from bao_backup.core.notify.run_findings import RunReport
+from bao_backup.core.notify.run_resolution import backup_disproves, notes_after
+from bao_backup.core.run.outcome import Outcome, Result
+
+BEFORE, FAILED, BY_HAND, STARTED, OWN = map(at, ("00:30", "01:00", "01:30", "02:00", "02:01"))
+
+
+def run_of(command, **seen):
+    """A run in the primary target."""
+    fields = {"reason": "", "message": "", "exit_code": 0, "started": STARTED, "finished": OWN, "damaged": 0}
+    result = Result(**{"outcome": Outcome.SUCCEEDED} | fields | seen)
+    return RunReport(command, result, {"": result})
+
+
+@pytest.mark.parametrize(
+    ("code", "recorded", "seen", "ends"),
+    [
+        ("DrillFailed", None, {"last_drilled": BY_HAND}, True),
+        ("DrillFailed", None, {"last_drilled": BEFORE}, False),
+        ("DrillFailed", None, {}, False),
+        ("ScrubFailed", True, {}, True),
+        ("ScrubFailed", True, {"damaged": 1, "last_verified": BY_HAND}, False),
+        ("ScrubFailed", True, {"damaged": None}, False),
+        ("VerifyFailed", False, {"last_verified": BY_HAND}, False),
+        ("ScrubFailed", None, {}, False),
+        ("ScrubFailed", None, {"last_verified": BY_HAND}, True),
+        ("ScrubFailed", None, {"last_verified": OWN}, False),
+        ("CopyFailed", None, {}, False),
+        ("PruneFailed", None, {}, False),
+    ],
+)
+def test_in_the_target_that_took_the_backup(code, recorded, seen, ends):
+    """`recorded` is None for a failure that was no damage."""
+    notes = JobNotes(damage={} if recorded is None else {"": recorded})
+    assert backup_disproves(run_of("backup", **seen), code, "", FAILED, notes) == ends
+
+
+@pytest.mark.parametrize(
+    ("reason", "level", "ends"),
+    [
+        ("DrillServerMissing", "Loaded", True),
+        ("KeysRefused", "Loaded", False),
+        ("KeysRefused", "Unsealed", True),
+        ("CanaryDiffers", "Unsealed", False),
+        ("SecretNotInBackup", "Loaded", False),
+        ("CanaryDiffers", "Answered", True),
+    ],
+)
+def test_a_drill_by_hand_must_come_as_far_as_the_failure(reason, level, ends):
+    """Without keys it says nothing of the keys, and without canaries nothing of a canary."""
+    notes = notes_after(JobNotes(), run_of("drill", outcome=Outcome.FAILED, reason=reason, exit_code=1), ())
+    backup = run_of("backup", last_drilled=BY_HAND, last_drill_level=level)
+    assert backup_disproves(backup, "DrillFailed", "", FAILED, notes) == ends

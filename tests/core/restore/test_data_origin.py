@@ -1,0 +1,148 @@
+"""What is concluded from evidence about the origin of a server's data."""
+
+from __future__ import annotations
+
+import pytest
+from msgspec.structs import replace
+from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, A, D, sample
+
+from bao_backup.core.restore.data_origin import (
+    Basis,
+    Evidence,
+    Verdict,
+    combine,
+    conclude,
+    evidence_of_identity,
+    evidence_of_marker,
+    evidence_of_records,
+)
+from bao_backup.core.restore.settling import HealthSample, Submitted
+from bao_backup.core.server.nodes import Leader
+from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
+
+
+@pytest.mark.parametrize(
+    ("nodes", "found", "origin"),
+    [
+        ("ass", True, DataOrigin.BEFORE),
+        ("ass", False, DataOrigin.BACKUP),
+        ("ass", None, DataOrigin.UNKNOWN),
+        ("sss", True, DataOrigin.BEFORE),
+        ("sss", False, DataOrigin.UNKNOWN),
+        ("sss", None, DataOrigin.UNKNOWN),
+    ],
+)
+def test_what_the_marker_shows(nodes: str, found: bool | None, origin: DataOrigin) -> None:
+    """Only other data lacks it; a standby may not have received it yet."""
+    evidence = evidence_of_marker(sample(nodes, led_by=D), found=found)
+    assert evidence.origin is origin
+    assert (evidence.basis is Basis.MARKER) == (origin is not DataOrigin.UNKNOWN)
+    assert bool(evidence.doubt) == (origin is DataOrigin.BACKUP)
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "told"),
+    [
+        ("own", "other", True),
+        ("own", "own", False),
+        ("", "other", False),
+        ("own", "", False),
+        ("", "", False),
+    ],
+)
+def test_what_the_cluster_id_says(before: str, now: str, told: bool) -> None:
+    """It is part of the data; if it is the same or unknown, it proves nothing."""
+    submitted = replace(ACCEPTED, leader=Leader(address=A, cluster_id=before))
+    evidence = evidence_of_identity(submitted, Leader(address=A, cluster_id=now))
+    if not told:
+        assert evidence is None
+        return
+    assert evidence is not None
+    assert (evidence.origin, evidence.basis) == (DataOrigin.BACKUP, Basis.IDENTITY)
+    assert evidence.text == "has the cluster id other, and had own before"
+    assert "its records were not compared" in evidence.doubt
+
+
+@pytest.mark.parametrize(
+    ("comparison", "origin"),
+    [
+        (RecordComparison(backup=9, backup_held=9), DataOrigin.BACKUP),
+        (RecordComparison(backup=9, backup_held=8, backup_differences=1), DataOrigin.UNKNOWN),
+        (
+            RecordComparison(
+                backup=9, backup_differences=9, with_before=True, before_witnesses=4, before_witnesses_held=4
+            ),
+            DataOrigin.BEFORE,
+        ),
+    ],
+)
+def test_what_records_say(comparison: RecordComparison, origin: DataOrigin) -> None:
+    """In their own words."""
+    assert evidence_of_records(comparison) == Evidence(
+        origin=origin, basis=Basis.RECORDS, text=f"holds {comparison.describe()}"
+    )
+
+
+ANEW = sample("-as", since="2")
+ELSEWHERE = sample("sss", led_by=D)
+VERDICTS = [
+    (DataOrigin.BACKUP, BEFORE, Verdict.RESTORED),
+    (DataOrigin.BACKUP, ANEW, Verdict.RESTORED),
+    (DataOrigin.BACKUP, ELSEWHERE, Verdict.RESTORED),
+    (DataOrigin.BEFORE, BEFORE, Verdict.NOT_YET),
+    (DataOrigin.BEFORE, ANEW, Verdict.NOT_RESTORED),
+    (DataOrigin.BEFORE, sample("ass", since="2"), Verdict.NOT_RESTORED),
+    (DataOrigin.BEFORE, sample("-as", since=""), Verdict.NOT_YET),
+    (DataOrigin.BEFORE, ELSEWHERE, Verdict.NOT_YET),
+    (DataOrigin.UNKNOWN, BEFORE, Verdict.NOT_YET),
+    (DataOrigin.UNKNOWN, ANEW, Verdict.NOT_YET),
+]
+
+
+@pytest.mark.parametrize(("origin", "seen", "verdict"), VERDICTS)
+@pytest.mark.parametrize("basis", Basis)
+@pytest.mark.parametrize("submitted", [ACCEPTED, LOST])
+def test_evidence_leads_to_a_verdict(
+    origin: DataOrigin, seen: HealthSample, verdict: Verdict, basis: Basis, submitted: Submitted
+) -> None:
+    """Old data proves that nothing was restored only under another leadership."""
+    assert conclude(submitted, seen, Evidence(origin=origin, basis=basis, text="holds it")) is verdict
+
+
+EQUAL = RecordComparison(backup=9, backup_held=9)
+ALONE = RecordComparison(
+    backup=9, backup_held=8, backup_encrypted_held=7, backup_differences=1, backup_missing=1
+)
+TIE = replace(ALONE, with_before=True, before_differences=1)
+OF_BEFORE = replace(TIE, before_witnesses_held=1)
+GONE, UNASKED = DataOrigin.BACKUP, DataOrigin.UNKNOWN
+#: Records, marker, whether the leader has settled; the origin, and whether it is the last word on "unknown".
+COMBINED = {
+    "equal": (EQUAL, UNASKED, False, DataOrigin.BACKUP, False),
+    "no safety backup, marker gone": (ALONE, GONE, False, DataOrigin.BACKUP, False),
+    "every witness written again, marker gone": (TIE, GONE, False, DataOrigin.BACKUP, False),
+    "deleted again, marker gone": (replace(TIE, before_differences=0), GONE, False, DataOrigin.BACKUP, False),
+    "a later backup, marker gone": (OF_BEFORE, GONE, False, DataOrigin.UNKNOWN, True),
+    "another cluster": (replace(TIE, backup_encrypted_held=0), GONE, False, DataOrigin.UNKNOWN, True),
+    "most keys lost": (replace(ALONE, backup_lost=5), GONE, False, DataOrigin.UNKNOWN, True),
+    "not applied": (OF_BEFORE, UNASKED, True, DataOrigin.BEFORE, False),
+    "may still be applied": (TIE, UNASKED, False, DataOrigin.UNKNOWN, False),
+    "cannot be applied any more": (TIE, UNASKED, True, DataOrigin.UNKNOWN, True),
+    "a backup between": (
+        replace(OF_BEFORE, backup_witnesses_held=1),
+        UNASKED,
+        False,
+        DataOrigin.UNKNOWN,
+        True,
+    ),
+}
+
+
+@pytest.mark.parametrize(("records", "marker", "settled", "origin", "final"), COMBINED.values(), ids=COMBINED)
+def test_records_and_marker_together(
+    records: RecordComparison, marker: DataOrigin, settled: bool, origin: DataOrigin, final: bool
+) -> None:
+    """A marker that is gone decides what the records leave open, unless they are another backup's."""
+    found = combine(records, Evidence(origin=marker, basis=Basis.MARKER, text="is gone"), settled=settled)
+    assert (found.origin, found.final) == (origin, final)
+    assert (conclude(ACCEPTED, BEFORE, found) is Verdict.UNKNOWN) == final

@@ -1,0 +1,217 @@
+"""What health samples mean after a snapshot was sent: tables of real servers' answers."""
+
+from __future__ import annotations
+
+import pytest
+from hypothesis import example, given
+from hypothesis import strategies as st
+from msgspec.structs import replace
+from tests.core.restore.samples import ACCEPTED, BEFORE, LOST, SILENT, WELL, A, B, C, D, sample
+
+from bao_backup.core.restore.settling import (
+    LEAST_MOVE,
+    LONGEST_SAMPLES,
+    SETTLED_SAMPLES,
+    HealthSample,
+    Stability,
+    Submitted,
+    assess,
+    cannot_be_applied_yet,
+    leadership_changed,
+)
+from bao_backup.core.server.nodes import Leader, NodeState
+
+SETTLED, SEALED, NOT_YET = Stability.SETTLED, Stability.SEALED, Stability.NOT_YET
+STABILITY: dict[str, tuple[Submitted, list[HealthSample], Stability, bool]] = {
+    "the first sample": (ACCEPTED, [WELL], NOT_YET, False),
+    "silence": (ACCEPTED, [SILENT] * LONGEST_SAMPLES, NOT_YET, False),
+    "as a server does it": (ACCEPTED, [BEFORE, SILENT, *[WELL] * SETTLED_SAMPLES], SETTLED, True),
+    "not long enough": (ACCEPTED, [SILENT, *[WELL] * (SETTLED_SAMPLES - 1)], NOT_YET, False),
+    "silent in between": (ACCEPTED, [WELL, WELL, SILENT, WELL, WELL], NOT_YET, False),
+    "nothing happens": (ACCEPTED, [BEFORE] * SETTLED_SAMPLES, SETTLED, True),
+    "the answer was lost": (LOST, [SILENT, *[WELL] * SETTLED_SAMPLES], SETTLED, True),
+    "another leader, the one from before is gone": (
+        ACCEPTED,
+        [sample("-as")] * SETTLED_SAMPLES,
+        SETTLED,
+        False,
+    ),
+    "the same for long": (ACCEPTED, [sample("-as")] * LONGEST_SAMPLES, SETTLED, True),
+    "the same for nearly as long": (ACCEPTED, [sample("-as")] * (LONGEST_SAMPLES - 1), SETTLED, False),
+    "leaders that alternate": (ACCEPTED, [sample("ass"), sample("sas")] * 8, NOT_YET, False),
+    "the same one, elected again": (
+        ACCEPTED,
+        [sample("ass"), *[sample("ass", since="2")] * (SETTLED_SAMPLES - 1)],
+        NOT_YET,
+        False,
+    ),
+    "one that does not say since when": (
+        ACCEPTED,
+        [sample("ass", since="")] * SETTLED_SAMPLES,
+        SETTLED,
+        True,
+    ),
+    "two that lead": (ACCEPTED, [sample("aas")] * LONGEST_SAMPLES, NOT_YET, False),
+    "a standby that lost sight of it for a moment": (
+        ACCEPTED,
+        [sample("aso")] * SETTLED_SAMPLES,
+        SETTLED,
+        False,
+    ),
+    "and has it again": (ACCEPTED, [sample("aso"), *[WELL] * SETTLED_SAMPLES], SETTLED, True),
+    "a standby that never comes back": (ACCEPTED, [sample("as-")] * LONGEST_SAMPLES, SETTLED, True),
+    "a standby that is sealed": (ACCEPTED, [sample("asx")] * SETTLED_SAMPLES, SETTLED, True),
+    "one that was not well before": (
+        replace(ACCEPTED, before=sample("as-")),
+        [sample("as-")] * SETTLED_SAMPLES,
+        SETTLED,
+        True,
+    ),
+    "all are sealed": (ACCEPTED, [sample("xxx")] * SETTLED_SAMPLES, SEALED, False),
+    "all but the one that is silent are sealed": (ACCEPTED, [sample("-xx")] * SETTLED_SAMPLES, SEALED, False),
+    "the one that took it is sealed, nobody leads": (
+        ACCEPTED,
+        [sample("xss")] * LONGEST_SAMPLES,
+        SEALED,
+        False,
+    ),
+    "the same, during an election": (ACCEPTED, [sample("xss")] * (LONGEST_SAMPLES - 1), NOT_YET, False),
+    "the same, by other keys": (
+        replace(ACCEPTED, seals=True),
+        [sample("xss")] * SETTLED_SAMPLES,
+        SEALED,
+        False,
+    ),
+    "the one that took it is sealed, another leads": (
+        ACCEPTED,
+        [sample("xas")] * SETTLED_SAMPLES,
+        SETTLED,
+        True,
+    ),
+    "sealed since a moment": (ACCEPTED, [SILENT, *[sample("xxx")] * (SETTLED_SAMPLES - 1)], NOT_YET, False),
+    "sealed in between, and unsealed by itself": (
+        ACCEPTED,
+        [sample("xxx"), *[WELL] * SETTLED_SAMPLES],
+        SETTLED,
+        True,
+    ),
+    "sealed, though the answer was lost": (LOST, [sample("x")] * SETTLED_SAMPLES, SEALED, False),
+    "one that was sealed before is no sign": (
+        replace(ACCEPTED, before=sample("a-x")),
+        [sample("--x")] * LONGEST_SAMPLES,
+        NOT_YET,
+        False,
+    ),
+    "not initialised": (ACCEPTED, [sample("nnn")] * LONGEST_SAMPLES, NOT_YET, False),
+    "gone": (ACCEPTED, [sample("---")] * LONGEST_SAMPLES, NOT_YET, False),
+    "nobody could be asked": (ACCEPTED, [HealthSample(nodes=())] * LONGEST_SAMPLES, NOT_YET, False),
+    "led from elsewhere, for long": (ACCEPTED, [sample("sss", led_by=D)] * LONGEST_SAMPLES, SETTLED, True),
+    "led from elsewhere, not for long": (
+        ACCEPTED,
+        [sample("sss", led_by=D)] * (LONGEST_SAMPLES - 1),
+        NOT_YET,
+        False,
+    ),
+    "led from elsewhere, as before": (ACCEPTED, [sample("-ss", led_by=A)] * LONGEST_SAMPLES, NOT_YET, False),
+    "standbys that name nobody": (ACCEPTED, [sample("sss")] * LONGEST_SAMPLES, NOT_YET, False),
+    "led from elsewhere, and one is not well": (
+        ACCEPTED,
+        [sample("sso", led_by=D)] * LONGEST_SAMPLES,
+        NOT_YET,
+        False,
+    ),
+}
+
+
+@pytest.mark.parametrize(("submitted", "samples", "stability", "complete"), STABILITY.values(), ids=STABILITY)
+def test_samples_tell_whether_a_leader_has_settled(
+    submitted: Submitted, samples: list[HealthSample], stability: Stability, complete: bool
+) -> None:
+    """Or a seal; only when it holds."""
+    found = assess(submitted, samples)
+    assert (found.stability, found.complete) == (stability, complete)
+    assert found.why
+
+
+any_sample = st.builds(
+    sample,
+    st.text("asxno-", min_size=1, max_size=3),
+    since=st.sampled_from(["1", "2", ""]),
+    led_by=st.sampled_from(["", A, D]),
+)
+
+
+@given(st.lists(any_sample, min_size=1, max_size=LONGEST_SAMPLES), st.sampled_from([ACCEPTED, LOST]))
+@example([sample("ass"), *[sample("xxx")] * SETTLED_SAMPLES], ACCEPTED)
+@example([SILENT, *[WELL] * SETTLED_SAMPLES], ACCEPTED)
+@example([sample("ass"), sample("sas")] * SETTLED_SAMPLES, ACCEPTED)
+def test_nothing_settles_that_does_not_hold(samples: list[HealthSample], submitted: Submitted) -> None:
+    """One leadership in all last samples; or a sealed node in all of them, and no leader."""
+    found, last = assess(submitted, samples), samples[-SETTLED_SAMPLES:]
+    if found.stability is not NOT_YET:
+        assert len(last) == SETTLED_SAMPLES
+    if found.stability is SETTLED and samples[-1].leader is not None:
+        assert all(each.leader is not None for each in last)
+        assert len({each.leadership for each in last if each.leadership}) <= 1
+    if found.stability is SEALED:
+        assert all(each.leader is None for each in last)
+        assert all(any(node.state is NodeState.SEALED for node in each.nodes) for each in last)
+    assert not found.complete or found.stability is SETTLED
+
+
+def test_a_leader_of_two_addresses_is_one() -> None:
+    """As of a name that has an IPv4 and an IPv6 address; two that lead are two."""
+
+    def pair(*leaderships: str) -> HealthSample:
+        plain = sample("aa")
+        nodes = zip(plain.nodes, leaderships, strict=True)
+        return HealthSample(nodes=tuple(replace(node, leadership=each) for node, each in nodes))
+
+    one = pair("a since 1", "a since 1")
+    assert one.leader is not None
+    assert one.leader.address == A
+    assert one.led_by(Leader(address=A))
+    assert one.led_by(Leader(address=B))
+    assert not one.led_by(Leader(address=C))
+    for other in (pair("a since 1", "a since 2"), pair("", ""), pair("a since 1", "")):
+        assert other.leader is None
+        assert (other.leadership, other.index) == ("", 0)
+        assert not other.led_by(Leader(address=A))
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "changed"),
+    [
+        (sample("ass"), sample("ass"), False),
+        (sample("ass"), sample("ass", since="2"), True),
+        (sample("ass"), sample("sas"), True),
+        (sample("ass"), sample("ass", since=""), False),
+        (sample("ass", since=""), sample("sas"), False),
+        (sample("ass"), sample("-ss"), False),
+    ],
+)
+def test_a_changed_leadership(before: HealthSample, now: HealthSample, changed: bool) -> None:
+    """If both samples have a start time."""
+    assert leadership_changed(before, now) is changed
+
+
+@pytest.mark.parametrize(
+    ("before", "now", "impossible"),
+    [
+        (BEFORE, sample("ass", index=76), True),
+        (BEFORE, sample("ass", index=76 + LEAST_MOVE - 1), True),
+        (BEFORE, sample("ass", index=76 + LEAST_MOVE), False),
+        (BEFORE, sample("ass", index=0), False),
+        (sample("ass", index=0), sample("ass", index=76), False),
+        (BEFORE, sample("ass", since="2", index=76), False),
+        (BEFORE, sample("-as", index=76), False),
+        (BEFORE, sample("ass", since="", index=76), False),
+        (sample("ass", since=""), sample("ass", index=76), False),
+        (BEFORE, SILENT, False),
+    ],
+)
+def test_an_index_that_did_not_move_shows_that_nothing_was_applied(
+    before: HealthSample, now: HealthSample, impossible: bool
+) -> None:
+    """Under this leadership. An index that moved proves nothing."""
+    assert cannot_be_applied_yet(replace(ACCEPTED, before=before), now) is impossible

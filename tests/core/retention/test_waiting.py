@@ -1,0 +1,62 @@
+"""Which deletions a backup run leaves to a later one."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.names import backup_key
+from bao_backup.core.retention.plan import count_waiting
+from bao_backup.core.retention.policy import ClassPolicy, RetentionPolicy
+
+NOW = datetime(2026, 11, 22, 12, 0, 30, tzinfo=UTC)
+
+
+def series(count, hours, kind=""):
+    """Good backups, one every so many hours until half a minute ago."""
+    slots = (NOW - timedelta(seconds=30, hours=hours * number) for number in range(count))
+    return [
+        StoredBackup(
+            key=backup_key("a/b", slot, "00000001", kind),
+            taken=slot,
+            size=1,
+            modified=slot,
+            proven=True,
+            kind=kind,
+        )
+        for slot in slots
+    ]
+
+
+@pytest.mark.parametrize(
+    ("count", "hours", "rules", "waiting"),
+    [
+        (201, 1, {"max_count": 200}, 0),
+        (202, 1, {"max_count": 201}, 1),
+        (720, 1, {"max_count": 720}, 0),
+        (733, 1, {"max_count": 720}, 13),
+        (734, 1, {"max_count": 720}, 0),
+        (721, 1, {"keep_hourly": 720}, 1),
+        # Never as many as the backups of a day.
+        (2023, 1, {"max_count": 2000}, 23),
+        (2024, 1, {"max_count": 2000}, 0),
+        (721, 24, {"max_count": 720}, 0),
+        # An age is exact.
+        (721, 1, {"max_age": timedelta(hours=720)}, 0),
+        (722, 1, {"max_count": 720, "max_age": timedelta(hours=721)}, 0),
+        (721, 1, {"max_count": 720, "max_age": timedelta(hours=721)}, 1),
+    ],
+)
+def test_what_waits(count, hours, rules, waiting):
+    """Only where many receipts are to be read, and runs are frequent."""
+    assert count_waiting(series(count, hours), RetentionPolicy(**rules), NOW) == waiting
+
+
+def test_the_age_of_another_class_is_exact_too():
+    """Its deletion takes the others along."""
+    backups = [*series(721, 1), *series(2, 48, "pre-upgrade")]
+    for days, waiting in ((1, 0), (3, 1)):
+        policy = RetentionPolicy(max_count=720, pre_upgrade=ClassPolicy(max_age=timedelta(days=days)))
+        assert count_waiting(backups, policy, NOW) == waiting

@@ -1,0 +1,115 @@
+"""From when the end of a credential is a warning, and which credentials raise none."""
+
+from __future__ import annotations
+
+import random
+from base64 import b64decode, b64encode
+from datetime import UTC, datetime, timedelta
+
+import pytest
+from cryptography import x509
+from tests.harness.certificates import Authority
+
+from bao_backup.adapters.storage import expiries_of_credentials
+from bao_backup.core.documents.provider_options import AzureOptions
+from bao_backup.core.documents.target import Target
+from bao_backup.core.schedule.credential_expiry import (
+    Credential,
+    Expiry,
+    after_run,
+    expiry_of,
+    is_due,
+    warn_from,
+)
+from bao_backup.core.schedule.cron import Schedule
+from bao_backup.core.storage.providers import Provider
+from bao_backup.net.tls import validities
+
+END = datetime(2027, 3, 10, 12, tzinfo=UTC)
+HOUR, DAY = timedelta(hours=1), timedelta(days=1)
+
+
+@pytest.mark.parametrize(
+    ("schedule", "start"),
+    [
+        (None, END - 14 * DAY),
+        ("@hourly", END - 14 * DAY),
+        ("@weekly", END - 14 * DAY),
+        ("@monthly", datetime(2027, 2, 1, tzinfo=UTC)),
+        ("0 12 10 * *", datetime(2027, 1, 10, 12, tzinfo=UTC)),
+        ("@yearly", datetime(2026, 1, 1, tzinfo=UTC)),
+    ],
+)
+def test_the_notice_is_14_days_or_two_slots(schedule, start):
+    """Whichever is earlier. A slot at the very end does not count."""
+    assert warn_from(Expiry(subject="CA", time=END), schedule and Schedule.parse(schedule)) == start
+
+
+@pytest.mark.parametrize(("period", "due"), [(25 * HOUR, False), (23 * HOUR, True)])
+def test_a_periodic_token_must_only_last_until_the_next_slot(period, due):
+    """Each run renews it."""
+    token = Expiry(subject="Token", time=END + period, renewed=END)
+    assert is_due(token, Schedule.parse("0 12 * * *"), END) is due
+    assert is_due(token, Schedule.parse("0 12 * * *"), END + period)
+
+
+@pytest.mark.parametrize(
+    ("ends", "issued", "expected"),
+    [
+        pytest.param([48, 48, 48], None, [True, True, True], id="nobody replaces it"),
+        pytest.param([0.5, 1.5, 2.5], None, [True, False, False], id="an agent gives each run a new one"),
+        pytest.param([3, 4.5, 4.5, 4.5, 4.5], END, [True, False, False, False, True], id="the agent stops"),
+        pytest.param([3, 100, 100], None, [True, False, True], id="a person makes another short one"),
+        pytest.param([48, 2000, 48], None, [True, False, True], id="replaced by a long one, and back"),
+        pytest.param([48, 49, 49], END - 300 * DAY, [True, True, True], id="another node's certificate"),
+    ],
+)
+def test_what_hourly_runs_make_of_a_short_credential(ends, issued, expected):
+    """`ends` is what each run finds, in hours after the first one."""
+    known, due = (), []
+    for run, hours in enumerate(ends):
+        now = END + run * HOUR
+        known = after_run(known, expiry_of(Credential.TOKEN, END + hours * HOUR, issued), now)
+        due.append(is_due(known[0], Schedule.parse("@hourly"), now))
+    assert due == expected
+
+
+def test_the_year_9999_is_no_end():
+    """A result with such a time could not be decoded."""
+    assert expiry_of(Credential.CA, datetime(9999, 12, 31, tzinfo=UTC)) == ()
+
+
+@pytest.mark.parametrize("days", [2, 365 * 60], ids=["UTCTime", "GeneralizedTime"])
+def test_the_period_of_a_certificate(tmp_path, days):
+    """Each of a text is found, and damaged bytes raise nothing."""
+    pem = Authority(tmp_path, days=days).ca_file.read_text()
+    real = x509.load_pem_x509_certificate(pem.encode())
+    assert (
+        validities(f"a comment\n{pem}{pem}") == ((real.not_valid_before_utc, real.not_valid_after_utc),) * 2
+    )
+    trusted = pem.replace("CERTIFICATE", "TRUSTED CERTIFICATE")
+    assert validities(trusted) == validities(pem)
+    first, *body, last = pem.splitlines()
+    dice = random.Random(days)
+    for _ in range(300):
+        der = bytearray(b64decode("".join(body)))
+        der[dice.randrange(120)] = dice.randrange(256)
+        assert len(validities(f"{first}\n{b64encode(der[: dice.randrange(500)]).decode()}\n{last}")) <= 1
+        assert len(validities(f"{first}\n{b64encode(der).decode()}\n{last}\n{pem}")) >= 1
+
+
+@pytest.mark.parametrize(
+    ("credentials", "end"),
+    [
+        ({"sasToken": "?sv=1&se=2027-03-10T12%3A00%3A00Z&sig=x"}, END),
+        ({"sasToken": "sv=1&se=2027-03-10&sig=x"}, END - 12 * HOUR),
+        ({"sasToken": "sv=1&se=2028-01-01&ske=2027-03-10T12:00Z&sig=x"}, END),
+        ({"connectionString": "AccountName=a;SharedAccessSignature=sv=1&se=2027-03-10T12:00Z&sig=x"}, END),
+        ({"sasToken": "sv=1&si=stored-policy&sig=x"}, None),
+        ({"accountKey": "a2V5"}, None),
+    ],
+)
+def test_the_end_of_a_shared_access_signature(credentials, end):
+    """In each form that Azure allows."""
+    target = Target(provider=Provider.AZURE, bucket="backups", azure=AzureOptions(storage_account="a"))
+    assert expiries_of_credentials(target, credentials) == expiry_of(Credential.SAS, end)

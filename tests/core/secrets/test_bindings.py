@@ -1,0 +1,218 @@
+"""What is bound to a new accessor, and who would get in without it."""
+
+import pytest
+
+from bao_backup.core.secrets.bindings import Method, Survey, deleted_limits, describe, plan_bindings
+from bao_backup.core.secrets.identities import Alias, Identity, MfaRule, StoredIdentities
+
+METHOD = Method("auth/sso/", "jwt", "old", "new", policies=("staff",))
+POLICIES = {
+    "staff": 'path "kv/*" { capabilities = ["read"] }',
+    "more": 'path "ssh/*" { capabilities = ["read"] }',
+    "less": 'path "kv/prod" { capabilities = ["deny"] }',
+    "by-team": 'path "kv/{{identity.entity.metadata.team}}" { capabilities = ["deny"] }',
+}
+EVE, TEMPS = Alias("a1", "eve", "old", "e1"), Alias("a2", "temps", "old", "g1", of_group=True)
+
+
+def stored(aliases=(EVE, TEMPS), rules=(), **entity):
+    """A backup in which eve is disabled, unless `entity` says more."""
+    eve = Identity("e1", "eve", **(entity or {"disabled": True}))
+    groups = [
+        Identity("g1", "temps", ("less",), accessor="old"),
+        Identity("g2", "inner", groups=("g3",)),
+        Identity("g3", "outer", ("Less",)),
+    ]
+    return StoredIdentities(
+        [*aliases],
+        [*rules],
+        POLICIES,
+        {"e1": eve},
+        {group.id: group for group in groups},
+        {"e1": [*eve.groups]},
+    )
+
+
+class Live:
+    """A server's directory: that of `stored`, without the groups and policies in `deleted`."""
+
+    def __init__(self, stored, deleted=(), hidden=""):
+        self.entity, self.group, self.policy = stored.entity, stored.group, stored.policy
+        self.lacks_group = self.lacks_policy = deleted.__contains__
+        self.why_hidden = lambda _: hidden
+
+
+def plan(backup, aliases=(), rules=(), method=METHOD, denied="", live=None):
+    """The bindings at a server that has the backup's entities and groups, unless `live` says otherwise."""
+    reasons = ("no list" if aliases is None else "", "no read" if rules is None else "")
+    survey = Survey(live or Live(backup), aliases, rules, lambda _: denied, *reasons, {"new", "auth_jwt_on"})
+    return plan_bindings(method, backup, survey)
+
+
+@pytest.mark.parametrize(
+    ("alias", "server", "method", "why"),
+    [
+        (EVE, [EVE], METHOD, ""),
+        (EVE, [EVE], METHOD._replace(accessor=""), ""),
+        (EVE, [EVE._replace(method="auth/original/")], METHOD, ""),
+        (TEMPS, [TEMPS._replace(accessor="disabled, too")], METHOD, ""),
+        (EVE, [EVE, Alias("a3", "eve", "new", "g9", of_group=True)], METHOD, ""),
+        (EVE, None, METHOD, "no list"),
+        (EVE, [], METHOD, "no longer has the entity"),
+        (EVE, [EVE, Alias("a3", "EVE", "new", "e2")], METHOD, "another entity"),
+        (EVE, [EVE, Alias("a3", "evelyn", "new", "e1")], METHOD, "a different name"),
+        (EVE, [EVE], METHOD._replace(mismatch="another issuer"), "another issuer"),
+        (TEMPS, [TEMPS._replace(method="auth/original/")], METHOD, "auth/original/ uses it"),
+        (TEMPS, [TEMPS], METHOD._replace(local=True), "local"),
+    ],
+)
+def test_an_alias_is_bound_or_its_restriction_is_lost(alias, server, method, why):
+    """Never both."""
+    found = plan(stored([alias]), server, method=method)
+    assert [bound.id for bound in found.aliases] == ([] if why else [alias.id])
+    assert [why in loss for loss in found.losses] == ([True] if why else [])
+
+
+@pytest.mark.parametrize(
+    ("entity", "lost"),
+    [
+        ({"policies": ("less",)}, "the policy less"),
+        ({"groups": ("g2",)}, "the policy less"),
+        ({"policies": ("more",)}, ""),
+        # Each login decides anew whether it is in the method's own external group.
+        ({"groups": ("g1",)}, ""),
+        ({"has_metadata": True}, "the templates of the policy by-team"),
+    ],
+)
+def test_only_a_restriction_is_a_loss(entity, lost):
+    """A lost grant is counted."""
+    method = METHOD._replace(policies=("staff", "by-team"))
+    found = plan(stored([EVE], **entity), [EVE], method=method, denied="denied")
+    assert found.losses == ([f"eve (entity eve) could log in without {lost}: denied"] if lost else [])
+    assert found.unbound == ({} if lost else {"denied": 1})
+
+
+BY_ACCESSOR, BY_TYPE = MfaRule("all", ("old",)), MfaRule("all", types=("jwt",))
+
+
+@pytest.mark.parametrize(
+    ("backup", "server", "outcome"),
+    [
+        ([BY_ACCESSOR], [BY_ACCESSOR], "bound"),
+        ([], [BY_ACCESSOR], "bound"),
+        ([BY_ACCESSOR], [MfaRule("all", ("other",))], "bound"),
+        ([BY_ACCESSOR], [MfaRule("all", ("new",))], ""),
+        ([BY_ACCESSOR], [MfaRule("successor", ("new",))], ""),
+        ([BY_TYPE], [BY_TYPE], ""),
+        ([MfaRule("all", ("other",))], None, ""),
+        ([BY_ACCESSOR], None, "lost"),
+        ([BY_TYPE], [], "lost"),
+    ],
+)
+def test_mfa_rules(backup, server, outcome):
+    """Those that applied to all logins of the method."""
+    found = plan(stored([], backup), rules=server)
+    assert (len(found.mfa_rules), len(found.losses)) == (outcome == "bound", outcome == "lost")
+
+
+@pytest.mark.parametrize(
+    ("accessor", "lost"),
+    [
+        ("auth_jwt_later", True),
+        ("auth_oidc_later", True),
+        ("auth_userpass_later", False),
+        ("auth_jwt_on", False),
+        ("auth_jwt_other", False),
+    ],
+)
+def test_a_disabled_method_that_is_newer_than_the_backup(accessor, lost):
+    """It may have been this one, or have trusted other people. So it is named, and never bound."""
+    method, rule = METHOD._replace(backed_up={"auth_jwt_other"}), MfaRule("all", (accessor,))
+    found = plan(stored([]), [EVE._replace(accessor=accessor)], [rule], method)
+    assert (found.aliases, found.mfa_rules) == ([], [])
+    assert [accessor in loss for loss in found.losses] == [True, True] * lost
+
+
+@pytest.mark.parametrize(
+    "server", [[EVE, EVE._replace(id="a3", accessor="auth_jwt_2")], [EVE._replace(id="a3")]]
+)
+def test_one_alias_of_a_login_suffices(server):
+    """After an earlier restore, or after somebody has deleted the alias and created it again."""
+    found = plan(stored([EVE]), server)
+    assert (len(found.aliases), found.losses, found.unbound) == (1, [], {})
+
+
+def test_a_member_of_an_external_group_that_an_earlier_restore_moved():
+    """The group's alias is bound again, and the next login joins the group."""
+    backup, live = stored([TEMPS]), stored(groups=("g1",))
+    live.groups["g1"] = live.groups["g1"]._replace(accessor="auth_jwt_2")
+    found = plan(backup, [alias._replace(accessor="auth_jwt_2") for alias in (EVE, TEMPS)], live=Live(live))
+    assert ([alias.id for alias in found.aliases], found.losses) == ([TEMPS.id], [])
+
+
+OF_EVE, OF_GROUP = MfaRule("otp", identities=("e1",)), MfaRule("otp", identities=("g2",))
+
+
+@pytest.mark.parametrize("bound", [[], [EVE._replace(id="a3", accessor="new")]])
+@pytest.mark.parametrize(
+    ("before", "now", "deleted", "rules", "lost"),
+    [
+        ({"groups": ("g2",)}, {"groups": ()}, ["g2"], ([], []), "the policy less"),
+        ({"groups": ("g2",)}, {"groups": ("g2",)}, ["g3"], ([], []), "the policy less"),
+        ({"groups": ("g2",)}, {"groups": ("g2",)}, ["less"], ([], []), "the policy less"),
+        ({"groups": ("g2",)}, {"groups": ("g3",)}, ["g2"], ([OF_GROUP], [OF_GROUP]), "the MFA rule otp"),
+        ({"groups": ()}, {"groups": ()}, [], ([OF_EVE], []), "the MFA rule otp"),
+        # Lifted on purpose, or replaced.
+        ({"groups": ("g2",)}, {"groups": ()}, [], ([OF_GROUP], [OF_GROUP]), ""),
+        ({"groups": ("g2",)}, {"policies": ("less",)}, ["g2"], ([], []), ""),
+        ({"groups": ("g2",)}, {"disabled": True}, ["g2"], ([], []), ""),
+        ({"policies": ("more",)}, {"policies": ("more",)}, ["more"], ([], []), ""),
+        ({"groups": ()}, {"groups": ()}, [], ([OF_EVE], [OF_EVE._replace(name="new")]), ""),
+        ({"groups": ()}, {"groups": ()}, [], ([OF_EVE], [BY_TYPE]), ""),
+    ],
+)
+def test_a_bound_alias_loses_what_was_deleted(before, now, deleted, rules, lost, bound):
+    """As after `terraform destroy`, which leaves the entities of logins. A second run still knows."""
+    found = plan(
+        stored([EVE], rules[0], **before), [EVE, *bound], rules[1], live=Live(stored(**now), deleted)
+    )
+    expected = [f"eve (entity eve) could log in without {lost}"] if lost else []
+    assert [loss.partition(":")[0] for loss in found.losses] == expected
+
+
+@pytest.mark.parametrize(
+    ("policies", "deleted", "lost"),
+    [
+        (["staff", "less"], ["less"], ["less"]),
+        (["staff", "less"], ["staff", "less"], []),
+        (["more", "less"], ["less"], []),
+        (["staff", "more"], ["more"], []),
+    ],
+)
+def test_a_deleted_policy_counts_if_it_limited_a_remaining_one(policies, deleted, lost):
+    """So roles can still be restored before their policies."""
+    assert deleted_limits(policies, Live(stored(), deleted)) == lost
+
+
+def test_an_entity_that_is_neither_bound_nor_readable_is_unchecked():
+    """It may have been disabled after the backup."""
+    backup = stored([EVE], groups=())
+    live = Live(backup, hidden="no read on entities")
+    assert plan(backup, [EVE], live=live).unchecked == ""
+    assert plan(backup, [EVE], live=live, denied="denied").unchecked == "no read on entities"
+
+
+def test_unreadable_records_may_hold_a_restriction():
+    """Not knowing is no success."""
+    assert plan(StoredIdentities(unreadable=1)).losses
+
+
+def test_approle_has_only_the_restored_logins_and_shows_no_role_id():
+    """The name of such an alias is half of a credential."""
+    aliases = [Alias(f"a{number}", f"role-id-{number}", "old", f"e{number}") for number in range(30)]
+    method = METHOD._replace(role_ids={alias.name for alias in aliases[:25]})
+    backup = stored(aliases)
+    backup.entities = {alias.owner: Identity(alias.owner, alias.owner, disabled=True) for alias in aliases}
+    warnings = [*describe(method, plan(backup, method=method))]
+    assert warnings[-1] == "auth/sso/: 5 more could log in without their restrictions"
+    assert "role-id" not in "".join(warnings)

@@ -1,0 +1,126 @@
+"""What a restore makes of one secret, from what the backup and the server have."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import msgspec
+import pytest
+
+from bao_backup.core.secrets.item import Item, same_value
+from bao_backup.core.secrets.kv import SecretMetadata, VersionState, read_data
+from bao_backup.core.secrets.kv_plan import EngineConfig, Held, ServerMetadata, compare, writes_of
+from bao_backup.core.secrets.plan import decide
+from bao_backup.core.secrets.stored_items import secret_item
+
+THEN, LATER, LAST = (f"2026-11-2{day}T02:00:00Z" for day in (2, 3, 4))
+ITEM = Item("db", {"v": "hunter2"}, {"max_versions": 3}, created=THEN)
+
+
+def server(version: int, written: str = LATER, updated: str = "", **settings) -> ServerMetadata:
+    """The metadata of a server."""
+    versions = {version: {"created_time": written}}
+    answer = {"current_version": version, "versions": versions, "updated_time": updated or written}
+    return msgspec.convert(answer | settings, ServerMetadata)
+
+
+#: Metadata and value at the server -> the action and its writes by default, and with --overwrite.
+CASES = {
+    "gone": (None, Held.NOTHING, "create data metadata", "create data metadata"),
+    "only the same metadata": (server(0, max_versions=3), Held.NOTHING, "create data", "create data"),
+    "only other metadata": (server(0, max_versions=9), Held.NOTHING, "create data", "create data metadata"),
+    "deleted, other metadata": (server(1, THEN), Held.NOTHING, "create data", "create data metadata"),
+    "a newer one is deleted": (server(2, max_versions=3), Held.NOTHING, "changed", "overwrite data"),
+    "made anew, and deleted": (server(1), Held.NOTHING, "changed", "overwrite data metadata"),
+    "same": (server(1, THEN, max_versions=3), Held.SAME, "unchanged", "unchanged"),
+    "other value": (server(2, max_versions=3), Held.OTHER, "changed", "overwrite data"),
+    "made anew by another": (server(1), Held.OTHER, "changed", "overwrite data metadata"),
+    "killed after the value": (server(1), Held.SAME, "create metadata", "create metadata"),
+    "setting removed": (server(1, THEN), Held.SAME, "changed", "overwrite metadata"),
+    "setting removed after a restore": (server(1, LATER, LAST), Held.SAME, "changed", "overwrite metadata"),
+}
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_action_and_writes(case: str) -> None:
+    """By default only what is lost is written."""
+    metadata, held, *expected = CASES[case]
+    for overwrite, wanted in zip((False, True), expected, strict=True):
+        found = compare(ITEM, metadata, held, EngineConfig(0), overwrite=overwrite)
+        action = decide(ITEM, found, overwrite=overwrite)
+        parts = [write.part for write in writes_of(ITEM, found)] if action.writes else []
+        assert " ".join([action, *parts]) == wanted
+        assert "hunter2" not in repr((ITEM, found))
+
+
+@pytest.mark.parametrize(
+    ("own", "engine", "loss"),
+    [
+        (0, 0, "destroys versions 1 to 3"),
+        (0, 12, "destroys version 1 "),
+        (1, 13, ""),
+        (13, 1, ""),
+        (1, 0, "destroys versions 1 to 12"),
+        (13, None, ""),
+        (0, None, "may destroy versions 1 to 12"),
+    ],
+)
+def test_what_a_write_destroys(own: int, engine: int | None, loss: str) -> None:
+    """The higher limit counts. If the engine's is not known, the plan names the worst case."""
+    answer = {"current_version": 12, "versions": {number: {} for number in range(1, 13)}, "max_versions": own}
+    config = None if engine is None else EngineConfig(engine)
+    found = compare(ITEM, msgspec.convert(answer, ServerMetadata), Held.OTHER, config, overwrite=False)
+    assert (loss in found.loss, bool(found.loss)) == (True, bool(loss))
+
+
+@pytest.mark.parametrize(
+    ("own", "engine", "ends", "said"),
+    [
+        (0, "0s", "", ""),
+        (0, "1h0m0s", "", "is deleted 3600 s after the write; deletion time in the backup: none"),
+        (60, "1h0m0s", LAST, f"is deleted 60 s after the write; deletion time in the backup: {LAST}"),
+        (60, "-1s", LAST, "has no deletion time"),
+    ],
+)
+def test_another_lifetime_is_named(own: int, engine: str, ends: str, said: str) -> None:
+    """A new version's lifetime begins with the write."""
+    item = Item("db", {}, {"delete_version_after": own} if own else {}, ends=ends)
+    found = compare(item, None, Held.NOTHING, EngineConfig(0, engine), overwrite=False)
+    assert (said in found.warning, bool(found.warning)) == (True, bool(said))
+
+
+@pytest.mark.parametrize(
+    ("ours", "theirs", "exactly", "rounded"),
+    [
+        ("1.10", "1.1", True, True),
+        ("1e3", "1000", True, True),
+        ("12345678901234567890", "12345678901234567000", False, True),
+        ("true", "1", False, False),
+        ('"1"', "1", False, False),
+        ("[0]", "[false]", False, False),
+        ("[1]", "[1,1]", False, False),
+        ('{"a":null}', "{}", False, False),
+        ('{"a":1,"b":2}', '{"b":2,"a":1}', True, True),
+    ],
+)
+def test_values_are_compared_as_json(ours: str, theirs: str, *, exactly: bool, rounded: bool) -> None:
+    """Not as Python or as text would compare them."""
+    values = [read_data(f'{{"v":{text}}}'.encode()) for text in (ours, theirs)]
+    assert (same_value(*values), same_value(*values, rounded=True)) == (exactly, rounded)
+
+
+@pytest.mark.parametrize(
+    ("state", "fields", "action"),
+    [
+        ({"deletion_time": LAST}, {}, "create"),
+        ({"deletion_time": THEN}, {}, "not alive"),
+        ({"destroyed": True}, None, "not alive"),
+        ({}, None, "unreadable"),
+    ],
+)
+def test_what_was_alive(state: dict, fields: dict | None, action: str) -> None:
+    """A value that cannot be read is not called deleted."""
+    versions = (VersionState(version=1, created_time=THEN, **state),)
+    metadata = SecretMetadata(name="db", current=1, versions=versions, custom={})
+    item = secret_item("db", fields, metadata, datetime(2026, 11, 23, tzinfo=UTC))
+    assert decide(item, compare(item, None, Held.NOTHING, None, overwrite=False), overwrite=False) == action

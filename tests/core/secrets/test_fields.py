@@ -1,0 +1,91 @@
+"""Fields that a server hides, or that one side does not know."""
+
+import json
+from datetime import UTC, datetime
+
+import pytest
+
+from bao_backup.core.barrier.mounts import Mount
+from bao_backup.core.secrets.fields import UnknownFieldsError, split_hidden
+from bao_backup.core.secrets.kv import read_metadata
+from bao_backup.core.secrets.mount_requests import lockout_item, other_tuning
+from bao_backup.core.secrets.plan import Found, Presence, decide
+from bao_backup.core.secrets.policies import read_policy
+from bao_backup.core.secrets.stored_items import check_engine_config, living_item, policy_item
+
+
+@pytest.mark.parametrize(
+    ("backup", "server", "visible", "unseen"),
+    [
+        ({"a": 1, "secret": "x"}, {"a": 1}, {"a": 1}, ["secret"]),
+        ({"a": 1, "secret": ""}, {"a": 1}, {"a": 1}, []),
+        ({"secret": "x"}, {"secret": "y"}, {"secret": "x"}, []),
+        ({"secret": {"b": 1, "key": "x"}}, {"secret": {"b": 2}}, {"secret": {"b": 1}}, ["secret.key"]),
+        ({"secret": {"b": 1}}, {"secret": {}}, {"secret": {"b": 1}}, []),
+        ({"a": 1}, {}, {"a": 1}, []),
+    ],
+)
+def test_a_hidden_field_is_compared_as_far_as_it_is_returned(backup, server, visible, unseen):
+    """The rest is named if it is set."""
+    assert split_hidden(backup, server, {"secret"}) == (visible, unseen)
+
+
+@pytest.mark.parametrize(
+    ("request_", "entry", "names"),
+    [
+        ({"config": {"max_lease_ttl": "60s"}}, {"config": {"max_lease_ttl": 60}, "uuid": "a"}, []),
+        ({"config": {"max_lease_ttl": "60s"}}, {"config": {"max_lease_ttl": 0}}, ["max_lease_ttl"]),
+        ({"options": {"version": "2"}}, {"options": None}, ["options.version"]),
+        ({"plugin_version": "v1.0.0"}, {"plugin_version": "v2.0.0"}, ["plugin_version"]),
+        ({"config": {"identity_token_key": "default"}}, {"config": {}}, []),
+        ({"config": {"identity_token_key": "own"}}, {"config": {}}, ["identity_token_key"]),
+    ],
+)
+def test_tuning(request_, entry, names):
+    """Only what the request sets counts."""
+    assert other_tuning(request_, entry) == names
+
+
+def test_a_new_limit_of_a_kv_engine_is_named():
+    """The record has numbers in place of names."""
+    check_engine_config(b"\x08\x03")
+    with pytest.raises(UnknownFieldsError, match="field 4; upgrade bao-backup"):
+        check_engine_config(b"\x08\x03\x20\x01")
+
+
+@pytest.mark.parametrize(
+    ("fields", "named"),
+    [
+        ({"Version": 2, "Templated": True, "Type": 0}, ""),
+        ({"DataVersion": 3, "Modified": "2026-11-22T02:00:00Z", "CASRequired": True}, ""),
+        ({"NotBefore": "0001-01-01T00:00:00Z", "Paths": None}, ""),
+        ({"NotBefore": "2026-11-22T02:00:00Z"}, "NotBefore"),
+        ({"Type": 7}, "Type"),
+    ],
+)
+def test_a_policy_with_a_new_option_is_not_written(fields, named):
+    """The option may limit it, as an expiration does."""
+    record = json.dumps({"Raw": "# rules", **fields}).encode()
+    item = policy_item("app", read_policy(record), datetime(2026, 11, 23, tzinfo=UTC))
+    assert item.unreadable == bool(named)
+    assert item.absent == (
+        named and f"this version does not support its value of {named}; upgrade bao-backup"
+    )
+
+
+@pytest.mark.parametrize(("field", "action"), [(b"\x5a\x00", "unchanged"), (b"\x60\x01", "not compared")])
+def test_new_metadata_of_a_secret_is_named(field, action):
+    """Field 11 is Vault's last author, and 12 is unknown. The value is restored in both cases."""
+    item = living_item("db", {"v": 1}, read_metadata(b"\x0a\x02db" + field), None)
+    assert decide(item, Found(Presence.MISSING), overwrite=False) == "create"
+    assert decide(item, Found(Presence.SAME), overwrite=False) == action
+    assert ("metadata field 12; upgrade bao-backup" in item.unknown) == (action == "not compared")
+
+
+@pytest.mark.parametrize("value", [0, 3])
+def test_a_new_setting_of_the_lockout_is_named(value):
+    """If it is set, it holds back the method's roles."""
+    mount = Mount(namespace="", path="auth/apps/", type="approle", folder=b"auth/1/")
+    item = lockout_item(mount, {"config": {"user_lockout_config": {"lockout_threshold": 2, "tries": value}}})
+    assert (item.unreadable, "tries; upgrade bao-backup" in item.absent) == (bool(value), bool(value))
+    assert (item.name, item.guards) == ("sys/auth/apps/tune", "auth/apps/")

@@ -1,0 +1,35 @@
+"""Secrets of KV engines, from records as servers write them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import msgspec
+import pytest
+
+from bao_backup.cli.commands.secrets.formatting import value_text
+from bao_backup.core.secrets.kv import VersionState, read_data
+
+NOW = datetime(2026, 12, 24, 20, tzinfo=UTC)
+
+
+@pytest.mark.parametrize(
+    ("deletion_time", "deleted"),
+    [("", False), ("2026-12-24T19:59:59.123456789Z", True), ("2027-02-04T11:49:08.76905757Z", False)],
+)
+def test_a_version_that_expires_later_is_not_deleted(deletion_time: str, deleted: bool) -> None:
+    """With `delete_version_after`, a server stores the time in advance."""
+    state = VersionState(version=1, created_time="2026-12-24T10:00:00Z", deletion_time=deletion_time)
+    assert state.is_deleted(NOW) is deleted
+
+
+def test_numbers_keep_all_their_digits() -> None:
+    """Version 1 of the engine returns a secret's JSON as it was written, and so must a restore."""
+    text = (
+        b'{"price":0.12345678901234567890123,"rate":1.10,"list":[2.50],"big":123456789012345678901234567890}'
+    )
+    data = read_data(text)
+    assert data is not None
+    assert msgspec.json.encode(data) == text
+    assert value_text(data["price"]) == "0.12345678901234567890123"
+    assert value_text(data["list"]) == "[2.50]"

@@ -1,0 +1,56 @@
+"""Records of PKI engines that no server of the tests writes: later, earlier and damaged forms."""
+
+import json
+
+import pytest
+
+from bao_backup.core.secrets.fields import UnknownFieldsError
+from bao_backup.core.secrets.pki import CONFIGS, issuer_fields, role_fields
+
+ROLE = {"ttl": "", "ttl_duration": 3 * 10**9, "generate_lease": False, "require_cn": True}
+ISSUER = {"certificate": "PEM\n", "key_id": "k", "usage": 6, "not_after_behavior": 0, "version": 1}
+
+
+def decoded(decode, fields):
+    """What a decoder makes of a record."""
+    return decode(json.dumps(fields).encode())
+
+
+@pytest.mark.parametrize(
+    ("decode", "record", "change"),
+    [
+        (role_fields, ROLE, {"ttl_duration": "3s"}),
+        (role_fields, ROLE, {"generate_lease": None}),
+        (role_fields, ROLE, {"allowed_ip_sans_cidr": ["10.0.0.0/8"]}),
+        (issuer_fields, ISSUER, {"certificate": None}),
+    ],
+)
+def test_an_unknown_form_is_not_guessed(decode, record, change):
+    """But an unknown field that is empty changes nothing."""
+    assert decoded(decode, record | {"later": []}) == decoded(decode, record) is not None
+    assert decoded(decode, record | change) is None
+    assert [decode(text) for text in (b"", b"[]", b"\xff")] == [None] * 3
+
+
+@pytest.mark.parametrize(
+    ("decode", "record", "field"),
+    [
+        (role_fields, ROLE | {"denied_domains": ["a.test"]}, "denied_domains"),
+        (role_fields, ROLE | {"ttl": "72h"}, "ttl"),
+        (issuer_fields, ISSUER | {"usage": 16}, "usage"),
+        (issuer_fields, ISSUER | {"not_after_behavior": 9}, "leaf_not_after_behavior"),
+        (issuer_fields, ISSUER | {"revocation_signature_algorithm": 99}, "revocation_signature_algorithm"),
+        (issuer_fields, ISSUER | {"aia_uris": {"other": ["http://a.test"]}}, "other"),
+        (CONFIGS["config/acme"].decode, {"enabled": True, "only_from": "10.0.0.0/8"}, "only_from"),
+    ],
+)
+def test_an_unknown_value_is_named(decode, record, field):
+    """It may restrict, so it is never dropped."""
+    with pytest.raises(UnknownFieldsError, match=f"value of {field}; upgrade bao-backup"):
+        decoded(decode, record)
+
+
+def test_an_issuer_from_before_ocsp_usages_may_sign_for_it():
+    """As servers upgrade it."""
+    assert decoded(issuer_fields, ISSUER)["usage"] == "crl-signing,issuing-certificates,read-only"
+    assert "ocsp-signing" in decoded(issuer_fields, ISSUER | {"version": 0})["usage"]

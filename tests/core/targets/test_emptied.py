@@ -1,0 +1,43 @@
+"""When a target counts as emptied, and for how long."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from bao_backup.core.targets.emptied import Holdings, KnownHoldings, follow_holdings
+
+
+def day(number):
+    """Midnight of that day."""
+    return datetime(2026, 11, 1, tzinfo=UTC) + timedelta(days=number)
+
+
+def known(newest, lost_at=None, folder="a"):
+    """The memory of the primary target."""
+    return (KnownHoldings(folder=folder, newest=day(newest), lost_at=lost_at and day(lost_at)),)
+
+
+def seen(oldest, newest, folder="a", **more):
+    """What a run reports."""
+    return Holdings(folder=folder, oldest=day(oldest), newest=day(newest), **more)
+
+
+CASES = {
+    "the first backup": ((), seen(10, 10, was_empty=True), False, known(10)),
+    "one more": (known(9), seen(1, 10), True, known(10)),
+    "no listing": (known(9), None, True, known(9)),
+    "emptied": (known(9), seen(10, 10, was_empty=True), False, known(9, 10)),
+    "emptied, and nothing to copy": (known(9), Holdings(folder="a", was_empty=True), False, known(9, 10)),
+    "moved": (known(9), seen(10, 10, "b", was_empty=True), True, known(10, folder="b")),
+    "replaced by other runs' retention": (known(5), seen(8, 10), False, known(10)),
+    "created, and filled by hand": (known(5), seen(8, 10), True, known(5, 10)),
+    "still gone": (known(3, 4), seen(4, 10), False, known(3, 4)),
+    "gone for a week": (known(2, 3), seen(3, 10), False, known(10)),
+    "back": (known(3, 4), seen(3, 10), False, known(10)),
+}
+
+
+@pytest.mark.parametrize(("before", "found", "after_failure", "after"), CASES.values(), ids=CASES)
+def test_what_is_remembered(before, found, after_failure, after):
+    """On the tenth day."""
+    assert follow_holdings(before, "", found, day(10), after_failure=after_failure) == after

@@ -1,0 +1,53 @@
+"""`secrets restore` has one implementation, which the command line and the API only call."""
+
+from __future__ import annotations
+
+import ast
+import inspect
+import re
+
+from tests.project.tree import ROOT
+
+from bao_backup.api import OpenBackup
+from bao_backup.cli.commands.secrets.restore import restore_command
+from bao_backup.executor.secrets.restore import ItemRequest
+
+#: The modules that choose, plan and write items: all of `secrets`, except those that only read a backup.
+WORK = re.compile(
+    r"bao_backup\.(adapters\.openbao\.secrets"
+    r"|flows\.secrets(?!\.(areas|diff|diff_structure|get|history|listing|spill)$)"
+    r"|core\.secrets\.(?!(api_paths|changes|gaps|kv|plan)$))"
+)
+
+
+def test_only_the_executor_plans_a_restore_of_items() -> None:
+    """Any module above it may name these types, and calls none of them."""
+    callers = set()
+    source = ROOT / "src" / "bao_backup"
+    for file in (
+        file for top in ("cli", "api", "managers", "executor") for file in (source / top).rglob("*.py")
+    ):
+        nodes = list(ast.walk(ast.parse(file.read_text(encoding="utf-8"))))
+        imported = {
+            alias.asname or alias.name
+            for node in nodes
+            if isinstance(node, ast.ImportFrom) and WORK.match(node.module or "")
+            for alias in node.names
+        }
+        if any(
+            isinstance(node, ast.Call) and ast.unparse(node.func).split(".")[0] in imported for node in nodes
+        ):
+            callers.add(file.relative_to(source).as_posix())
+    assert callers == {
+        "executor/secrets/restore.py",
+        "executor/secrets/branches.py",
+        "executor/secrets/bindings.py",
+    }
+
+
+def test_command_and_api_offer_the_whole_request() -> None:
+    """In the API, a path begins with its namespace."""
+    fields = set(ItemRequest._fields)
+    assert fields <= {parameter.name for parameter in restore_command.params}
+    for method in (OpenBackup.plan_restore, OpenBackup.restore):
+        assert fields - set(inspect.signature(method).parameters) == {"namespace"}

@@ -1,0 +1,53 @@
+"""The last record of `prove` tells which keys decrypt a backup, even in the form of earlier versions."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+from pathlib import Path
+
+import msgspec
+from tests.flows.backup.test_signatures import make_key
+from tests.flows.site import EARLIER, SLOT, Site
+
+from bao_backup.adapters.keys.ed25519 import read_public_key
+from bao_backup.core.attestations.opened import OpenedBackup, OpenedRecords
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.names import attestation_key
+from bao_backup.flows.attestations.key_proof import find_last_opening
+from bao_backup.flows.attestations.statements import attest
+
+
+def opened(after: timedelta = timedelta()) -> OpenedBackup:
+    """The earlier backup was opened at this time after the slot."""
+    return OpenedBackup(
+        key=EARLIER,
+        size=1,
+        sha256="ab" * 32,
+        time=SLOT + after,
+        key_generation="cd" * 32,
+        records=OpenedRecords(opened=9, plain=1, closed=0, unreadable=0),
+        tool="test",
+    )
+
+
+def test_a_record_of_an_earlier_version_counts() -> None:
+    """It has no envelope, and so no signature."""
+    site = Site()
+    key = attestation_key(EARLIER, AttestationKind.OPENED, SLOT)
+    site.store.create(key, msgspec.json.encode(opened()))
+    assert find_last_opening(site.store, site.catalogue()) == opened()
+
+
+def test_with_trusted_keys_only_signed_records_count(tmp_path: Path) -> None:
+    """A newer unsigned record is ignored."""
+    site = Site()
+    signing_key, pem = make_key(tmp_path)
+    trusted = [read_public_key(pem, "of the test")]
+    signed, unsigned, plain = (opened(timedelta(hours=hours)) for hours in (0, 1, 2))
+    attest(site.store, AttestationKind.OPENED, EARLIER, signed.sha256, signed, signing_key)
+    attest(site.store, AttestationKind.OPENED, EARLIER, signed.sha256, unsigned)
+    site.store.create(
+        attestation_key(EARLIER, AttestationKind.OPENED, plain.time), msgspec.json.encode(plain)
+    )
+    assert find_last_opening(site.store, site.catalogue(), trusted) == signed
+    assert find_last_opening(site.store, site.catalogue()) == plain

@@ -1,0 +1,151 @@
+"""A backup that lost most of a mount is marked. Retention drops no older one until the loss is accepted."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from tests.cli.commands.test_diff import archive
+from tests.flows.backup.test_signatures import make_key
+from tests.flows.retention.test_plan import rewrite
+from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of
+
+from bao_backup.adapters.keys.ed25519 import read_public_key
+from bao_backup.core.attestations.statement import AttestationKind, PublicKey
+from bao_backup.core.catalog.names import backup_key, parse_attestation_key, receipt_key
+from bao_backup.core.catalog.receipt import ClusterIdentity, decode_receipt
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.snapshot.contents import Area, Inventory
+from bao_backup.core.snapshot.inventory_change import AreaChange
+from bao_backup.flows.catalog.latest_checks import describe_fuller
+from bao_backup.flows.retention.continuity import InventoryWatch
+
+MOUNT = "logical/0b3c9a1e-0000-4000-8000-000000000001"
+ONE = RetentionPolicy(max_count=1)
+
+
+def holding(entries: int) -> Inventory:
+    """This many entries in one mount."""
+    return Inventory(entries=entries, size=9, areas=(Area(name=MOUNT, entries=entries, size=9),))
+
+
+def watched(site: Site, key: str = KEY, trusted: tuple[PublicKey, ...] = ()) -> tuple[AreaChange, ...]:
+    """The loss that this backup's run finds."""
+    receipt = decode_receipt(site.body(receipt_key(key)), key)
+    watch = InventoryWatch(site.store, PREFIX, 50, trusted=trusted)
+    watch.compare(receipt)
+    assert not watch.fault
+    return watch.lost
+
+
+def dropped(site: Site) -> set[str]:
+    """What retention drops if one backup is to stay."""
+    return {each.backup.key for each in plan_of(site.store, ONE, site.clock.now()).dropped}
+
+
+def test_retention_waits_until_the_loss_is_accepted() -> None:
+    """Also when later backups hold as little."""
+    site = Site()
+    site.run()
+    rewrite(site, EARLIER, inventory=holding(40))
+    rewrite(site, KEY, inventory=holding(3), compared=True)
+    (lost,) = watched(site)
+    assert (lost.name, lost.entries_before, lost.entries_after) == (MOUNT, 40, 3)
+    assert watched(site) == (lost,), "a second start of the run finds the mark"
+    assert dropped(site) == set()
+    site.clock.pass_(3600)
+    later = backup_key(PREFIX, site.clock.now(), "00000003")
+    site.run(key=later)
+    rewrite(site, later, inventory=holding(3))
+    assert watched(site, later) == ()
+    assert dropped(site) == set(), "the marked one stays, too: without it, nobody would know of the loss"
+    marks = [name for name in site.visible() if ".shrunk-" in name]
+    for mark in marks:
+        assert parse_attestation_key(mark) is not None
+        site.store.delete(mark)
+    assert dropped(site) == {KEY, EARLIER}
+
+
+def test_a_loss_behind_a_backup_that_was_not_compared() -> None:
+    """The run of the first small backup could not list the others. The next run finds the loss."""
+    site = Site()
+    site.run()
+    rewrite(site, EARLIER, inventory=holding(40))
+    rewrite(site, KEY, inventory=holding(3), compared=False)
+    site.clock.pass_(3600)
+    later = backup_key(PREFIX, site.clock.now(), "00000003")
+    site.run(key=later)
+    rewrite(site, later, inventory=holding(3))
+    assert [area.entries_before for area in watched(site, later)] == [40]
+    assert dropped(site) == set()
+
+
+OTHER = ClusterIdentity(namespace="default", name="prod", id="another")
+
+
+def test_a_server_that_was_initialised_anew_lost_the_data_of_the_cluster_before() -> None:
+    """Its empty backups would else be the newest good ones, and nobody would be told."""
+    site = Site()
+    site.run()
+    rewrite(site, EARLIER, inventory=holding(40), cluster=OTHER)
+    rewrite(site, KEY, inventory=holding(3))
+    assert [area.entries_before for area in watched(site)] == [40]
+    assert describe_fuller(site.store, site.catalogue()[0], site.catalogue()) == (
+        f"{KEY} lacks 37 records that {EARLIER} holds: is it the right one?"
+    )
+
+
+def test_clusters_that_share_a_folder_are_not_compared() -> None:
+    """Also if the other one is backed up ten times as often."""
+    site = Site()
+    rewrite(site, EARLIER, inventory=holding(3), compared=True)
+    for number in range(10):
+        site.clock.pass_(60)
+        key = backup_key(PREFIX, site.clock.now(), f"{number:08x}")
+        site.run(key=key)
+        rewrite(site, key, inventory=holding(40), cluster=OTHER)
+    site.clock.pass_(60)
+    last = backup_key(PREFIX, site.clock.now(), "000000ff")
+    site.run(key=last)
+    rewrite(site, last, inventory=holding(3))
+    assert watched(site, last) == ()
+
+
+def test_the_newest_backup_is_right_again_after_a_restore() -> None:
+    """The mark is still there, but the newest backup has the data."""
+    site = Site()
+    site.run()
+    rewrite(site, EARLIER, inventory=holding(40))
+    rewrite(site, KEY, inventory=holding(3), compared=True)
+    assert watched(site)
+    site.clock.pass_(3600)
+    later = backup_key(PREFIX, site.clock.now(), "00000003")
+    site.run(key=later)
+    rewrite(site, later, inventory=holding(3))
+    assert EARLIER in describe_fuller(site.store, site.catalogue()[0], site.catalogue())
+    rewrite(site, later, inventory=holding(40))
+    assert describe_fuller(site.store, site.catalogue()[0], site.catalogue()) == ""
+
+
+def test_no_loss_no_mark() -> None:
+    """Nor for the first backup of a cluster."""
+    site = Site()
+    site.run()
+    assert watched(site) == ()
+    assert watched(site, EARLIER) == ()
+    assert not [name for name in site.visible() if AttestationKind.SHRUNK in name]
+
+
+def test_a_planted_backup_hides_no_loss(tmp_path: Path) -> None:
+    """With trusted keys, the backup before is one that they signed."""
+    site = Site(earlier=False)
+    site.signing_key, pem = make_key(tmp_path)
+    site.archive = archive(5, 40)
+    site.run(key=EARLIER)
+    site.signing_key = None
+    planted = f"{PREFIX}/2026-11-22T01-30-00Z-badbad00.snap"
+    site.run(key=planted)
+    rewrite(site, planted, inventory=holding(0), compared=True)
+    site.run(key=KEY)
+    rewrite(site, KEY, inventory=holding(0))
+    assert watched(site) == ()
+    assert watched(site, trusted=(read_public_key(pem, "of the test"),)) != ()

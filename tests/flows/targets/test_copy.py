@@ -1,0 +1,152 @@
+"""Backups are copied into a second store: whole, verified, and with all that was said about them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import pytest
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
+from tests.flows.limited_stores import MisreadStore
+from tests.flows.site import EARLIER, PREFIX, Site, snapshot
+
+from bao_backup.core.catalog.backups import StoredBackup
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import attestation_key, pin_key, receipt_key
+from bao_backup.core.errors.storage import StorageDeniedError, StorageUnavailableError
+from bao_backup.core.errors.verification import StoredDiffersError
+from bao_backup.core.targets.copies import missing_copies
+from bao_backup.flows.retention.pins import pin_backup
+from bao_backup.flows.targets.copy import CopyFlow, is_same_place, missing_statements
+from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVerdict
+from bao_backup.ports import Store
+
+AWAY = StorageUnavailableError("write", "it does not answer")
+
+
+def backups_in(store: Store) -> tuple[StoredBackup, ...]:
+    """The cluster's backups there."""
+    return catalogue(store.list(PREFIX), PREFIX)
+
+
+def copy_missing(site: Site, copies: Store) -> list[VerifiedBackup]:
+    """One run of the command."""
+    missing = missing_copies(backups_in(site.store), backups_in(copies))
+    return list(CopyFlow(site.store, copies, site.context).copy_all(missing))
+
+
+def all_in(store: Store) -> dict[str, bytes]:
+    """Every object, by its key."""
+    return {each.key: b"".join(store.get(each.key)) for each in store.list("")}
+
+
+def test_a_copy_is_the_same_backup() -> None:
+    """Body, receipt and pin are equal to the letter, so it lists and verifies as the first one."""
+    site, copies = Site(), MemoryStore()
+    pin_backup(site.store, backups_in(site.store)[0], datetime(2030, 1, 1, tzinfo=UTC), b"{}")
+    (copied,) = copy_missing(site, copies)
+    assert (copied.key, copied.verdict, copied.size) == (EARLIER, VerifyVerdict.COPIED, len(site.earlier))
+    assert all_in(copies) == all_in(site.store)
+    assert pin_key(EARLIER, datetime(2030, 1, 1, tzinfo=UTC)) in all_in(copies)
+    assert copy_missing(site, copies) == []
+
+
+def test_what_is_said_of_a_backup_later_reaches_its_copy() -> None:
+    """A pin protects the copy, too. What was accepted there stays so, and readings hold for one store."""
+    site, copies = Site(), MemoryStore()
+    copy_missing(site, copies)
+    pin = pin_key(EARLIER, datetime(2030, 1, 1, tzinfo=UTC))
+    pin_backup(site.store, backups_in(site.store)[0], datetime(2030, 1, 1, tzinfo=UTC), b"{}")
+    for what in ("shrunk", "verified"):
+        site.store.create(attestation_key(EARLIER, what, site.clock.now()), b"{}")
+    late = missing_statements(backups_in(site.store), backups_in(copies))
+    assert late == {EARLIER: (pin,)}
+    refusing = FaultyStore(copies, [Fault("create", StorageDeniedError("write", "no"), key=pin)])
+    (failed,) = CopyFlow(site.store, refusing, site.context).copy_statements(late)
+    assert (failed.key, failed.verdict) == (EARLIER, VerifyVerdict.FAILED)
+    assert list(CopyFlow(site.store, copies, site.context).copy_statements(late)) == []
+    assert all_in(copies)[pin] == b"{}"
+    assert missing_statements(backups_in(site.store), backups_in(copies)) == {}
+
+
+def calls_of_a_copy() -> list[tuple[str, str]]:
+    """Every call at the second store, in order."""
+    copies = FaultyStore(MemoryStore())
+    copy_missing(Site(), copies)
+    return list(copies.calls)
+
+
+@pytest.mark.parametrize("lost_answer", [False, True])
+@pytest.mark.parametrize("number", range(len(calls_of_a_copy())))
+def test_whatever_fails_the_next_run_completes_the_copy(number: int, lost_answer: bool) -> None:
+    """Until then, there is no receipt without the whole backup."""
+    site, inner = Site(), MemoryStore()
+    method, key = calls_of_a_copy()[number]
+    faulty = FaultyStore(inner, [Fault(method, AWAY, key=key, lost_answer=lost_answer)])  # type: ignore[arg-type]
+    try:
+        copy_missing(site, faulty)
+    except StorageUnavailableError:
+        assert method == "list"
+    there = all_in(inner)
+    assert receipt_key(EARLIER) not in there or there[EARLIER] == site.earlier
+    copy_missing(site, inner)
+    assert all_in(inner) == all_in(site.store)
+
+
+def test_what_differs_from_its_receipt_is_not_copied() -> None:
+    """Damage does not spread: the second store gets nothing."""
+    site, copies = Site(), MemoryStore()
+    site.store.put(EARLIER, iter([snapshot(9)]))
+    (failed,) = copy_missing(site, copies)
+    assert (failed.verdict, failed.reason) == (VerifyVerdict.FAILED, StoredDiffersError.reason)
+    assert all_in(copies) == {}
+
+
+@pytest.mark.parametrize("found", ["damaged", "misread"])
+def test_a_copy_that_was_read_as_damaged_counts_again(found: str) -> None:
+    """Another body takes its place; if the copy itself is whole, only the mark goes."""
+    site = Site()
+    copies = MemoryStore(now=site.clock.now)
+    copy_missing(site, copies)
+    if found == "damaged":
+        copies.put(EARLIER, iter([snapshot(9)]))
+    misread = MisreadStore(copies, EARLIER, times=2)
+    context = site.context
+    list(VerifyFlow("default", "prod", misread, context).verify_all(backups_in(copies)))
+    assert [each.damaged for each in backups_in(copies)] == [True]
+    site.clock.pass_(60)
+    copy_missing(site, copies)
+    assert b"".join(copies.get(EARLIER)) == site.earlier
+    assert [each.good for each in backups_in(copies)] == [True]
+
+
+def test_one_refusal_does_not_stop_the_others() -> None:
+    """Each backup has its own verdict."""
+    site = Site()
+    site.flow().take()
+    newest = backups_in(site.store)[0].key
+    copies = FaultyStore(MemoryStore(), [Fault("put", StorageDeniedError("write", "no"), key=newest)])
+    verdicts = {each.key: each.verdict for each in copy_missing(site, copies)}
+    assert verdicts == {newest: VerifyVerdict.FAILED, EARLIER: VerifyVerdict.COPIED}
+
+
+def test_a_backup_that_retention_deletes_meanwhile_is_no_failure() -> None:
+    """It was listed, and is gone before its turn."""
+    site, copies = Site(), MemoryStore()
+    missing = missing_copies(backups_in(site.store), [])
+    site.store.delete(receipt_key(EARLIER))
+    site.store.delete(EARLIER)
+    assert list(CopyFlow(site.store, copies, site.context).copy_all(missing)) == []
+    assert all_in(copies) == {}
+
+
+def test_buckets_of_one_name_are_two_places() -> None:
+    """They may be at different services. The same bucket under two addresses lists the same objects."""
+    site, copies = Site(), MemoryStore()
+    here = backups_in(site.store)
+    assert copies.location == site.store.location
+    assert is_same_place(site.store, site.store, here, backups_in(site.store))
+    assert not is_same_place(site.store, copies, here, backups_in(copies))
+    site.clock.pass_(60)
+    copies = MemoryStore(now=site.clock.now)
+    copy_missing(site, copies)
+    assert not is_same_place(site.store, copies, here, backups_in(copies))

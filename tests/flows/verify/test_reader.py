@@ -1,0 +1,185 @@
+"""The one reader: what counts as damage, and how long its record lasts."""
+
+from __future__ import annotations
+
+import io
+import tarfile
+from hashlib import sha256
+
+import pytest
+from msgspec.structs import replace
+from tests.fakes.store import Fault, FaultyStore, MemoryStore
+from tests.flows.limited_stores import MisreadStore
+from tests.flows.site import EARLIER, Site
+from tests.flows.targets.test_copy import AWAY, backups_in, copy_missing
+
+from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.catalog.receipt import encode_receipt
+from bao_backup.core.errors.configuration import NotASnapshotError
+from bao_backup.core.errors.keys import ArchiveForgedError, KeysRefusedError
+from bao_backup.core.errors.storage import ReadingsDifferError, StorageDeniedError, StorageUnavailableError
+from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
+from bao_backup.flows.barrier.entries import SnapshotReading
+from bao_backup.flows.storage.read import read_receipt
+from bao_backup.flows.targets.copy import CopyFlow
+from bao_backup.flows.verify.damage import clear_damage, record_damage
+from bao_backup.flows.verify.reader import read_contents, unless_damaged
+from bao_backup.flows.verify.source import SnapshotSource, open_source
+from bao_backup.flows.verify.verify import VerifyFlow
+from bao_backup.ports import Store
+
+FORGED = ArchiveForgedError("open it", "another cluster sealed it")
+
+
+def source_in(site: Site, store: Store) -> SnapshotSource:
+    """The site's backup, as this store has it."""
+    return open_source(store, store.head(EARLIER), site.context)
+
+
+def is_damaged(store: Store) -> bool:
+    """What the catalogue says of the only backup."""
+    (backup,) = backups_in(store)
+    return backup.damaged
+
+
+@pytest.mark.parametrize(
+    ("times", "faults", "error"),
+    [
+        (1, [], ReadingsDifferError),
+        (1, [Fault("get", AWAY, call=2, key=EARLIER)], StorageUnavailableError),
+        (2, [], ArchiveError),
+    ],
+)
+def test_damage_must_be_seen_twice(times: int, faults: list[Fault], error: type[Exception]) -> None:
+    """A second reading that is whole, or impossible, leaves the backup as it was."""
+    site = Site()
+    store = FaultyStore(MisreadStore(site.store, EARLIER, times=times), faults)
+    with pytest.raises(error):
+        read_contents(source_in(site, store))
+    assert is_damaged(site.store) == (error is ArchiveError)
+
+
+def test_a_broken_receipt_does_not_keep_a_backup_closed() -> None:
+    """In an emergency its own checksums must do."""
+    site = Site()
+    site.store.put(f"{EARLIER}.json", iter([b"{"]))
+    assert read_contents(source_in(site, site.store)).size == len(site.earlier)
+
+
+def test_an_outage_does_not_hide_the_first_error() -> None:
+    """Wrong keys are still the likely cause."""
+    site = Site()
+    source = source_in(site, FaultyStore(site.store, [Fault("get", AWAY, key=EARLIER)]))
+    with pytest.raises(KeysRefusedError), unless_damaged(source, KeysRefusedError):
+        raise KeysRefusedError("open it", "these keys do not")
+
+
+@pytest.mark.parametrize("state", [b"\x02\xff\xff" * 9, b"\x7f\x0a"], ids=["other records", "a half record"])
+def test_records_of_an_unknown_format_are_no_damage(state: bytes) -> None:
+    """All checksums of the archive are right."""
+    meta = b'{"Version": 1, "ID": "1", "Index": 1, "Term": 1, "Size": %d}' % len(state)
+    members = {"meta.json": meta, "state.bin": state}
+    sums = "".join(f"{sha256(body).hexdigest()}  {name}\n" for name, body in members.items())
+    file = io.BytesIO()
+    with tarfile.open(fileobj=file, mode="w:gz", format=tarfile.USTAR_FORMAT) as archive:
+        for name, body in {**members, "SHA256SUMS": sums.encode(), "SHA256SUMS.sealed": b"x"}.items():
+            member = tarfile.TarInfo(name)
+            member.size = len(body)
+            archive.addfile(member, io.BytesIO(body))
+    site = Site()
+    stored = site.store.put("later.snap", iter([file.getvalue()]))
+    with pytest.raises(NotASnapshotError, match="the checksums match"):
+        list(SnapshotReading(open_source(site.store, stored, site.context)))
+
+
+def test_bytes_that_equal_their_receipt_are_no_damage() -> None:
+    """A later version stored a format that this one does not know."""
+    site = Site()
+    body = site.earlier + b"a later addition"
+    receipt = replace(read_receipt(site.store, EARLIER), size=len(body), sha256=sha256(body).hexdigest())
+    site.store.put(EARLIER, iter([body]))
+    site.store.put(f"{EARLIER}.json", iter([encode_receipt(receipt)]))
+    with pytest.raises(NotASnapshotError):
+        read_contents(source_in(site, site.store))
+    assert not is_damaged(site.store)
+
+
+def test_verify_does_not_clear_what_the_keys_found() -> None:
+    """Only the check that failed can."""
+    site = Site()
+    record_damage(source_in(site, site.store), FORGED)
+    with pytest.raises(VerificationError, match="ArchiveForged"):
+        VerifyFlow("default", "prod", site.store, site.context).verify(EARLIER, damaged=True)
+    assert is_damaged(site.store)
+    assert clear_damage(source_in(site, site.store), ArchiveForgedError) is None
+    assert not is_damaged(site.store)
+
+
+@pytest.mark.parametrize("error", [FORGED, ArchiveError("read it", "a wrong bit")])
+def test_damage_inside_the_snapshot_reaches_its_copy(error: VerificationError) -> None:
+    """A copy of a backup whose bytes went wrong later stays good."""
+    site = Site()
+    copies = MemoryStore(now=site.clock.now)
+    copy_missing(site, copies)
+    record_damage(source_in(site, site.store), error)
+    flow = CopyFlow(site.store, copies, site.context)
+    verdicts = list(flow.copy_damage(backups_in(site.store), backups_in(copies)))
+    assert is_damaged(copies) == bool(verdicts) == (error is FORGED)
+
+
+def test_copy_does_not_clear_what_the_keys_found_in_the_copy() -> None:
+    """The original has the same bytes."""
+    site = Site()
+    copies = MemoryStore(now=site.clock.now)
+    copy_missing(site, copies)
+    record_damage(source_in(site, copies), FORGED)
+    assert [each.exit_code for each in copy_missing(site, copies)] == [6]
+    assert is_damaged(copies)
+
+
+def write_again(site, store, body):
+    """As `cp -r`, a bucket's migration or a repair by hand: the object gets a new time."""
+    site.clock.pass_(60)
+    store.put(EARLIER, iter([body]))
+
+
+@pytest.mark.parametrize("error", [FORGED, ArchiveError("read it", "a wrong bit")])
+def test_damage_outlasts_a_new_time_of_the_object(error):
+    """Only the check that failed ends it."""
+    site = Site()
+    verifier = VerifyFlow("default", "prod", site.store, site.context)
+    verifier.verify(EARLIER)
+    record_damage(source_in(site, site.store), error)
+    write_again(site, site.store, site.earlier)
+    assert is_damaged(site.store)
+    list(verifier.verify_all(backups_in(site.store)))
+    assert is_damaged(site.store) == (error is FORGED)
+    assert clear_damage(source_in(site, site.store), ArchiveForgedError) is None
+    assert not is_damaged(site.store)
+
+
+def test_copy_repairs_a_copy_without_the_right_to_delete():
+    """The printed policy of a copy has none."""
+    site = Site()
+    copies = MemoryStore(now=site.clock.now)
+    copy_missing(site, copies)
+    write_again(site, copies, site.earlier[:-1])
+    with pytest.raises(ArchiveError):
+        read_contents(source_in(site, copies))
+    site.clock.pass_(60)
+
+    class WithoutDelete(FaultyStore):
+        def delete(self, key):
+            raise StorageDeniedError(f"delete {key}", "403")
+
+    assert [each.exit_code for each in copy_missing(site, WithoutDelete(copies))] == [0]
+    assert not is_damaged(copies)
+
+
+def test_one_verify_adopts_a_whole_backup_whose_wrong_receipt_was_deleted():
+    """The record was about that receipt."""
+    site = Site()
+    record_damage(source_in(site, site.store), StoredDiffersError("compare it", "another SHA-256"))
+    site.store.delete(receipt_key(EARLIER))
+    list(VerifyFlow("default", "prod", site.store, site.context).verify_all(backups_in(site.store)))
+    assert [each.good for each in backups_in(site.store)] == [True]

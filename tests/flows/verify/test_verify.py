@@ -1,0 +1,238 @@
+"""Backups are read again and proven: good ones, bad ones, and ones without a receipt."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from msgspec.structs import replace
+from tests.fakes.store import Fault, FaultyStore
+from tests.flows.site import EARLIER, KEY, PREFIX, Site, plan_of, snapshot
+
+from bao_backup.core.catalog.backups import StoredBackup, VerifyLevel
+from bao_backup.core.catalog.listing import catalogue
+from bao_backup.core.catalog.names import receipt_key
+from bao_backup.core.catalog.receipt import decode_receipt, encode_receipt
+from bao_backup.core.catalog.selection import good_backups
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.core.errors.storage import (
+    ObjectChangedError,
+    ObjectNotFoundError,
+    StorageDeniedError,
+    StorageUnavailableError,
+)
+from bao_backup.core.errors.verification import ArchiveError, StoredDiffersError, VerificationError
+from bao_backup.core.retention.policy import RetentionPolicy
+from bao_backup.core.storage.objects import Stored
+from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
+from bao_backup.ports import Store
+
+
+def verifier(site: Site, store: Store | None = None) -> VerifyFlow:
+    """The flow for a site's store."""
+    return VerifyFlow("default", "prod", store or site.store, site.context)
+
+
+def put(site: Site, key: str, body: bytes) -> None:
+    """Write or replace an object."""
+    site.store.put(key, iter([body]))
+
+
+def test_a_good_backup_is_proven() -> None:
+    """Against its own checksums and its receipt, which stays the same."""
+    site = Site()
+    before = site.body(receipt_key(EARLIER))
+    verified = verifier(site).verify(EARLIER)
+    assert (verified.verdict, verified.size) == (VerifyVerdict.PROVEN, len(site.earlier))
+    assert verified.sha256 == decode_receipt(before, EARLIER).sha256
+    assert site.body(receipt_key(EARLIER)) == before
+
+
+def test_a_backup_without_a_receipt_is_adopted() -> None:
+    """Its receipt records only what was read."""
+    site = Site()
+    put(site, KEY, snapshot(5))
+    assert site.proven() == {EARLIER}
+    assert verifier(site).verify(KEY).verdict is VerifyVerdict.ADOPTED
+    assert site.proven() == {EARLIER, KEY}
+    receipt = decode_receipt(site.body(receipt_key(KEY)), KEY)
+    assert (receipt.size, receipt.snapshot.index) == (len(snapshot(5)), 5)
+    assert (receipt.started, receipt.finished, receipt.slot, receipt.trigger) == (None, None, None, None)
+    assert (receipt.cluster.namespace, receipt.cluster.name) == ("default", "prod")
+    assert (receipt.verification.level, receipt.verification.time) == (VerifyLevel.FULL, site.clock.now())
+    assert verifier(site).verify(KEY).verdict is VerifyVerdict.PROVEN
+    site.check()
+
+
+@pytest.mark.parametrize("body", [b"", b"junk", snapshot(5)[:-1], snapshot(5) + b"x"])
+def test_what_is_no_whole_snapshot_is_not_adopted(body: bytes) -> None:
+    """No receipt is written for it."""
+    site = Site()
+    put(site, KEY, body)
+    with pytest.raises(ArchiveError) as caught:
+        verifier(site).verify(KEY)
+    assert caught.value.exit_code == 6
+    assert receipt_key(KEY) not in site.visible()
+
+
+@pytest.mark.parametrize("body", [snapshot(9), snapshot(1)[:-1], snapshot(1)[:4] + b"1234" + snapshot(1)[8:]])
+def test_a_backup_that_is_not_its_receipts_fails(body: bytes) -> None:
+    """Another whole snapshot, a part of it, and one byte that no checksum inside covers."""
+    site = Site()
+    put(site, EARLIER, body)
+    with pytest.raises(VerificationError) as caught:
+        verifier(site).verify(EARLIER)
+    assert caught.value.exit_code == 6
+    assert isinstance(caught.value, StoredDiffersError | ArchiveError)
+
+
+def test_a_junk_receipt_fails_the_backup_and_stays() -> None:
+    """A receipt that may have been good is never overwritten."""
+    site = Site()
+    site.store.delete(receipt_key(EARLIER))
+    site.store.create(receipt_key(EARLIER), b"junk")
+    with pytest.raises(VerificationError):
+        verifier(site).verify(EARLIER)
+    assert site.body(receipt_key(EARLIER)) == b"junk"
+
+
+def test_what_is_not_there_is_not_found() -> None:
+    """An exit code of the store's, not of a verification."""
+    with pytest.raises(ObjectNotFoundError):
+        verifier(Site()).verify(KEY)
+
+
+def test_all_goes_on_after_a_bad_one() -> None:
+    """Each gets its verdict, newest first, and a bad one has a reason."""
+    site = Site()
+    site.run()
+    put(site, f"{PREFIX}/2026-11-22T03-00-00Z-00000003.snap", b"junk")
+    put(site, f"{PREFIX}/2026-11-22T04-00-00Z-00000004.snap", snapshot(7))
+    store = FaultyStore(site.store, [Fault("get", StorageUnavailableError("read", "503"), key=KEY)])
+    verified = list(verifier(site, store).verify_all(catalogue(site.store.list(PREFIX), PREFIX)))
+    assert [v.verdict for v in verified] == [
+        VerifyVerdict.ADOPTED,
+        VerifyVerdict.FAILED,
+        VerifyVerdict.FAILED,
+        VerifyVerdict.PROVEN,
+    ]
+    assert [(v.reason, v.exit_code) for v in verified] == [
+        ("", 0),
+        ("ArchiveCorrupt", 6),
+        ("StorageUnavailable", 5),
+        ("", 0),
+    ]
+
+
+def test_a_signal_ends_all() -> None:
+    """It is not a bad backup."""
+    site = Site()
+    site.run()
+    verdicts = verifier(site).verify_all(catalogue(site.store.list(PREFIX), PREFIX))
+    assert next(verdicts).verdict is VerifyVerdict.PROVEN
+    site.stop.cancel("ended by SIGINT")
+    with pytest.raises(InterruptedRunError):
+        next(verdicts)
+
+
+def test_a_backup_that_is_replaced_while_it_is_read_gets_no_receipt() -> None:
+    """The proven bytes are not the stored ones."""
+    site = Site()
+    put(site, KEY, snapshot(5))
+
+    class Replaced(FaultyStore):
+        def head(self, key: str) -> Stored:
+            stored = super().head(key)
+            put(site, key, snapshot(6))
+            return stored
+
+    with pytest.raises(ObjectChangedError):
+        verifier(site, Replaced(site.store)).verify(KEY)
+    assert receipt_key(KEY) not in site.visible()
+
+
+def test_two_that_adopt_the_same_backup_at_once_agree() -> None:
+    """The second finds the first one's receipt, and compares."""
+    site = Site()
+    put(site, KEY, snapshot(5))
+    other = verifier(site)
+
+    class Slow(FaultyStore):
+        def create(self, key: str, body: bytes) -> Stored:
+            other.verify(KEY)
+            return super().create(key, body)
+
+    assert verifier(site, Slow(site.store)).verify(KEY).verdict is VerifyVerdict.ADOPTED
+    site.check()
+
+
+def test_a_receipt_that_may_not_be_written_is_the_stores_error() -> None:
+    """The backup is complete, and still unproven."""
+    site = Site()
+    put(site, KEY, snapshot(5))
+    store = FaultyStore(site.store, [Fault("create", StorageDeniedError("create", "403"))])
+    with pytest.raises(StorageDeniedError):
+        verifier(site, store).verify(KEY)
+
+
+# --- what is written beside a backup ---------------------------------------------------------------
+
+
+def listed(site: Site, key: str) -> StoredBackup:
+    """The backup as one LIST shows it."""
+    return next(backup for backup in site.catalogue() if backup.key == key)
+
+
+def test_the_time_of_a_reading_stays() -> None:
+    """One LIST shows it; the receipt is not changed."""
+    site = Site()
+    assert listed(site, EARLIER).verified == ()
+    site.clock.pass_(3600)
+    verifier(site).verify(EARLIER)
+    assert listed(site, EARLIER).verified == (site.clock.now(),)
+
+
+def test_a_backup_is_whole_also_where_nothing_can_be_written() -> None:
+    """The verdict says that the time of the check was not recorded."""
+    site = Site()
+    store = FaultyStore(site.store, [Fault("create", StorageDeniedError("create", "403"))])
+    verified = verifier(site, store).verify(EARLIER)
+    assert verified.verdict is VerifyVerdict.PROVEN
+    assert verified.message == "intact, but the verification could not be recorded: 403"
+
+
+def test_retention_keeps_a_good_backup_in_place_of_a_damaged_one() -> None:
+    """The newest one is damaged: `maxCount: 1` keeps the one before it, and drops neither."""
+    site = Site()
+    site.run()
+    one = RetentionPolicy(max_count=1)
+    assert [each.backup.key for each in plan_of(site.store, one, site.clock.now()).dropped] == [EARLIER]
+    put(site, KEY, snapshot(2)[:-20] + bytes(20))
+    with pytest.raises(VerificationError):
+        verifier(site).verify(KEY)
+    assert [backup.key for backup in good_backups(site.catalogue())] == [EARLIER]
+    assert not plan_of(site.store, one, site.clock.now() + timedelta(days=400)).dropped
+
+
+def test_a_damaged_backup_that_is_whole_after_all_counts_again() -> None:
+    """Its receipt was wrong, and the right one was put back."""
+    site = Site()
+    receipt = site.body(receipt_key(EARLIER))
+    wrong = encode_receipt(replace(decode_receipt(receipt, EARLIER), sha256="0" * 64))
+    site.store.replace(site.store.head(receipt_key(EARLIER)), wrong)
+    (failed,) = verifier(site).verify_all(site.catalogue())
+    assert (failed.reason, listed(site, EARLIER).damaged) == ("StoredDiffers", True)
+    (failed,) = verifier(site).verify_all(site.catalogue())
+    assert (failed.reason, listed(site, EARLIER).damaged) == ("StoredDiffers", True)
+    site.store.replace(site.store.head(receipt_key(EARLIER)), receipt)
+    (whole,) = verifier(site).verify_all(site.catalogue())
+    assert (whole.verdict, listed(site, EARLIER).good) == (VerifyVerdict.PROVEN, True)
+
+
+def test_a_junk_object_without_a_receipt_is_not_marked() -> None:
+    """Retention drops it by its age, as any unproven one."""
+    site = Site()
+    put(site, KEY, b"junk")
+    with pytest.raises(ArchiveError):
+        verifier(site).verify(KEY)
+    assert not listed(site, KEY).attestations

@@ -1,0 +1,135 @@
+"""Backups of one product in the other: the fields and tuning that only one of them knows."""
+
+import json
+
+import pytest
+from tests.harness.openbao.logins import TokenIssuer
+from tests.harness.openbao.server_program import OPENBAO, VAULT
+from tests.servers.secrets.accident import Accident
+from tests.servers.secrets.test_ssh import ROLE, signer
+
+pytestmark = pytest.mark.servers
+
+ISSUER = TokenIssuer()
+JWT_ROLE = {"role_type": "jwt", "user_claim": "sub", "bound_audiences": "web"}
+
+
+@pytest.fixture
+def other(site, cluster_of, tmp_path, capfd):
+    """A server of the other product, which restores the backups of `site`."""
+    (tmp_path / "other").mkdir()
+    product = VAULT if site.cluster.program.is_openbao else OPENBAO
+    made = Accident(cluster_of(product, 1), tmp_path / "other", capfd)
+    made.snapshot, made.keys = site.snapshot, site.keys
+    before = {table: set(made.read(table)) for table in ("sys/auth", "sys/mounts")}
+    yield made
+    for table, paths in before.items():
+        for path in set(made.read(table)) - paths:
+            made.ask("DELETE", f"{table}/{path}")
+
+
+def migrate(site, other, path):
+    """Restore a mount of `site` into `other`. Returns the answer, and path -> why it is not restored."""
+    done = other.restore(path, "-r", "--enable", "-o", "json", "--server-binary", str(site.cluster.binary))
+    assert done.out, done.err
+    return done, {step["path"]: step["note"] for step in json.loads(done.out)["refused"]}
+
+
+def test_no_role_is_written_without_a_field_that_is_set(site, other):
+    """The role beside it has only defaults for what the other product lacks, and logs in."""
+    is_openbao = site.cluster.program.is_openbao
+    field, value = ("token_strictly_bind_ip", True) if is_openbao else ("alias_metadata", {"team": "a"})
+    site.ask("PUT", "sys/auth/people", {"type": "jwt"})
+    site.ask("PUT", "auth/people/config", {"jwt_validation_pubkeys": [ISSUER.public_key]})
+    site.ask("PUT", "auth/people/role/plain", JWT_ROLE)
+    site.ask("PUT", "auth/people/role/strict", JWT_ROLE | {field: value})
+    expected = {"auth/people/role/strict": f"does not support {field}"}
+    if is_openbao:
+        site.ask("PUT", "auth/people/cel/role/own", {"cel_program": {"expression": "false"}})
+        expected["auth/people/cel/role/own"] = "this server has no cel/role/"
+    site.back_up()
+
+    done, refused = migrate(site, other, "auth/people/")
+
+    assert (done.code, refused.keys()) == (1, expected.keys()), done.err
+    assert all(words in refused[path] for path, words in expected.items()), refused
+    jwt = ISSUER.issue(subject="me", audience="web")
+    statuses = [
+        other.status("PUT", "auth/people/login", {"role": role, "jwt": jwt}) for role in ("plain", "strict")
+    ]
+    assert statuses == [200, 400]
+
+
+def test_settings_whose_own_fields_are_unset(site, other):
+    """Vault stores a size of its role cache that nobody has chosen."""
+    cluster = {"kubernetes_host": "https://127.0.0.1:9", "kubernetes_ca_cert": ISSUER.certificate}
+    configs = {"cert": {"disable_binding": True, "role_cache_size": 200}, "kubernetes": cluster}
+    for kind, config in configs.items():
+        site.ask("PUT", f"sys/auth/by-{kind}", {"type": kind})
+        site.ask("PUT", f"auth/by-{kind}/config", config)
+    site.back_up()
+
+    for kind in configs:
+        for action in ("create", "unchanged"):
+            done, _ = migrate(site, other, f"auth/by-{kind}/")
+            assert (done.code, done.plan[f"auth/by-{kind}/config"]) == (0, action), done.err
+    assert other.read("auth/by-cert/config")["disable_binding"]
+
+
+def test_a_mount_is_filled_without_tuning_that_the_server_lacks(site, other):
+    """What is missing is named, also by the next run."""
+    tuning = {"max_lease_ttl": "1h", "trim_request_trailing_slashes": True}
+    site.enable("apps", 2)
+    site.ask("PUT", "sys/mounts/apps/tune", tuning)
+    site.put("db", {"v": 1}, engine="apps/")
+    site.ask("PUT", "apps/config", {"max_versions": 3, "metadata_cas_required": True})
+    site.back_up()
+    is_openbao = site.cluster.program.is_openbao
+    path, field = (
+        ("apps/config", "metadata_cas_required") if is_openbao else ("sys/mounts/apps", [*tuning][1])
+    )
+
+    done, refused = migrate(site, other, "apps/")
+
+    assert (done.code, [*refused], field in refused[path]) == (1, [path], True), done.err
+    assert other.secret("db", "apps/")[0] == {"v": 1}
+    assert other.read("apps/config")["max_versions"] == 3
+    assert other.read("sys/mounts/apps/tune")["max_lease_ttl"] == 3600
+    again, _ = migrate(site, other, "apps/")
+    assert field in again.out + again.err
+
+
+def test_an_ssh_ca_signs_in_the_other_product(site, other):
+    """Vault gets OpenBao's default issuer, and no role of another one."""
+    site.ask("PUT", "sys/mounts/hosts", {"type": "ssh"})
+    made = site.ask("PUT", "hosts/config/ca", {"key_type": "ed25519"})["data"]
+    roles, lost = {"staff": ROLE}, set()
+    if site.cluster.program.is_openbao:
+        site.ask("PUT", "hosts/issuers/import/next", {"key_type": "ed25519"})
+        site.ask("PUT", "hosts/roles/next", ROLE | {"issuer_ref": "next"})
+        roles["by-id"], lost = ROLE | {"issuer_ref": made["issuer_id"]}, {"hosts/roles/next"}
+    for name, role in roles.items():
+        site.ask("PUT", f"hosts/roles/{name}", role)
+    site.back_up()
+
+    done, refused = migrate(site, other, "hosts/")
+
+    held_back = {step["path"] for step in json.loads(done.out)["heldBack"]}
+    assert (done.code, refused, held_back) == (bool(lost), {}, lost), done.err
+    assert any("holds back 1 write" in text for text in json.loads(done.out)["warnings"]) == bool(lost)
+    assert {signer(other, name) for name in roles} == {signer(site, "staff")}
+    assert other.read("hosts/roles/next") is None
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_a_limit_that_only_vault_has(site, other):
+    """It answers 500."""
+    site.enable("one", 1)
+    site.ask("PUT", "one/long", {"list": [1] * 20_000})
+    site.ask("PUT", "one/short", {"list": [1]})
+    site.back_up()
+
+    done, refused = migrate(site, other, "one/")
+
+    assert (done.code, [*refused], other.read("one/short")) == (1, ["one/long"], {"list": [1]}), done.err
+    assert "max_json_array_element_count" in refused["one/long"]

@@ -1,0 +1,262 @@
+"""Database engines of real servers with a real PostgreSQL: what is restored creates users that log in."""
+
+import json
+import uuid
+
+import pytest
+from tests.harness.openbao.server_program import OPENBAO
+from tests.harness.postgres import Postgres
+from tests.servers.secrets.accident import printed_command
+
+pytestmark = pytest.mark.servers
+
+JSON = ("-o", "json")
+PASSWORD = "first-password"
+ROLE = {
+    "db_name": "pg",
+    "creation_statements": ["CREATE ROLE \"{{name}}\" LOGIN PASSWORD '{{password}}'"],
+    "revocation_statements": ['DROP ROLE "{{name}}"'],
+    "default_ttl": "1h",
+    "max_ttl": "2h",
+}
+#: As the help names them.
+RIGHTS = {
+    f"db/{each}/*": ["read", "list", "create", "update"] for each in ("config", "roles", "static-roles")
+}
+
+
+@pytest.fixture(scope="module")
+def postgres():
+    """One for all tests."""
+    with Postgres() as server:
+        yield server
+
+
+def new_user(postgres):
+    """The name of a superuser with `PASSWORD`."""
+    name = f"user_{uuid.uuid4().hex}"
+    postgres.execute(f"CREATE ROLE {name} SUPERUSER LOGIN PASSWORD '{PASSWORD}'")
+    return name
+
+
+def connect(site, name, **fields):
+    """Write a connection."""
+    plugin = {"plugin_name": "postgresql-database-plugin", "allowed_roles": "app,fixed"}
+    site.ask("PUT", f"db/config/{name}", plugin | fields)
+
+
+def logs_in(site, postgres, path):
+    """Whether the credentials at a path work. Their lease is revoked."""
+    answer = site.ask("GET", f"db/{path}")
+    works = postgres.admits(answer["data"]["username"], answer["data"]["password"])
+    if answer["lease_id"]:
+        site.ask("PUT", "sys/leases/revoke", {"lease_id": answer["lease_id"], "sync": True})
+    return works
+
+
+@pytest.fixture
+def db(site, postgres):
+    """An engine with the connection `pg`, whose password only the server knows, and two of its roles."""
+    site.ask("PUT", "sys/mounts/db", {"type": "database"})
+    login = {"username": new_user(postgres), "password": PASSWORD}
+    connect(site, "pg", connection_url=postgres.url(), max_open_connections=3, **login)
+    site.ask("PUT", "db/rotate-root/pg")
+    site.ask("PUT", "db/roles/app", ROLE)
+    fixed = {"db_name": "pg", "username": new_user(postgres), "rotation_period": "24h"}
+    site.ask("PUT", "db/static-roles/fixed", fixed)
+    return site
+
+
+def test_a_disabled_engine_comes_back(db, postgres):
+    """Only the rotation that the plan names happens, and only after the plan."""
+    inline = new_user(postgres)
+    connect(db, "inline", connection_url=postgres.url(f"{inline}:{PASSWORD}"))
+    db.ask("PUT", "db/roles/forbidden", ROLE)
+    paths = ("db/config/pg", "db/config/inline", "db/roles/app", "db/static-roles/fixed")
+    before, fixed = [db.read(path) for path in paths], db.read("db/static-creds/fixed")
+    db.back_up()
+    db.ask("DELETE", "sys/mounts/db")
+
+    planned = db.restore("db/", "--recursive", "--enable", "--dry-run", *JSON)
+    assert f"rotates the password of {fixed['username']}" in planned.notes["db/static-roles/fixed"]
+    assert postgres.admits(fixed["username"], fixed["password"])
+    done = db.restore("db/", "--recursive", "--enable", *JSON)
+
+    assert done.code == 0, done.err
+    shown = planned.out + planned.err + done.out + done.err
+    assert PASSWORD not in shown
+    assert fixed["password"] not in shown
+    rotated = {"last_vault_rotation": None}
+    assert [db.read(path) | rotated for path in paths] == [fields | rotated for fields in before]
+    assert logs_in(db, postgres, "creds/app")
+    assert logs_in(db, postgres, "static-creds/fixed")
+    assert postgres.admits(inline, PASSWORD)
+    assert db.status("GET", "db/creds/forbidden") >= 400
+    again = db.restore("db/", "--recursive", *JSON)
+    assert again.code == 0, again.err
+    assert again.plan == {path: "not compared" if "/config/" in path else "unchanged" for path in again.plan}
+
+
+def test_a_connection_brings_its_missing_roles(db, postgres):
+    """Users and leases stay as they are, and the roles of other connections stay lost."""
+    db.ask("PUT", "db/roles/other", ROLE | {"db_name": "other"})
+    db.ask("PUT", "db/roles/edited", ROLE)
+    leased, fixed = db.read("db/creds/app"), db.read("db/static-creds/fixed")
+    db.back_up()
+    db.ask("PUT", "db/roles/edited", {"default_ttl": "5m"})
+    for path in ("config/pg", "roles/app", "roles/other"):
+        db.ask("DELETE", f"db/{path}")
+    db.use_token(RIGHTS | {"db/roles/*": ["read", "list"]})
+    refused = db.restore("db/config/pg", *JSON)
+    assert "create on db/roles/app" in refused.err
+    assert db.read("db/config/pg") is None
+    db.use_token(RIGHTS)
+
+    done = db.restore("db/config/pg", *JSON)
+
+    assert done.code == 0, done.err
+    assert done.plan == {
+        "db/config/pg": "create",
+        "db/roles/app": "create",
+        "db/roles/edited": "changed",
+        "db/static-roles/fixed": "unchanged",
+    }
+    assert logs_in(db, postgres, "creds/app")
+    assert all(postgres.admits(each["username"], each["password"]) for each in (leased, fixed))
+
+
+def test_a_stale_password_replaces_no_valid_one(db, postgres):
+    """The password was rotated after the backup, so the server has the only copy."""
+    db.back_up()
+    db.ask("PUT", "db/rotate-root/pg")
+    connect(db, "pg", allowed_roles="app")
+    db.ask("DELETE", "db/static-roles/fixed")
+
+    refused = db.restore("db/config/pg", *JSON)
+
+    assert refused.code != 0
+    assert "rotated after the backup" in refused.err
+    assert db.read("db/static-roles/fixed") is None
+    db.ask("PUT", "db/reset/pg")
+    assert logs_in(db, postgres, "creds/app")
+
+
+def test_an_overwritten_password_comes_back_only_when_named(db, postgres):
+    """In bulk, the write might undo a rotation. The plan's command does it."""
+    words = (
+        f"host=127.0.0.1 port={postgres.port} dbname=postgres user={{{{username}}}} password={{{{password}}}}"
+    )
+    connect(db, "pg", connection_url=words)
+    db.back_up()
+    connect(db, "pg", password="wrong", verify_connection=False)
+
+    for arguments in (("db/config/pg",), ("db/", "-r", "--overwrite")):
+        kept = db.restore(*arguments)
+        assert (kept.code, kept.out.splitlines()[-1]) == (0, "nothing was written; 1 not compared"), kept.err
+    assert db.status("GET", "db/creds/app") == 500
+
+    assert db.run(printed_command(kept)).code == 0
+    assert logs_in(db, postgres, "creds/app")
+
+    connect(db, "pg", max_connection_lifetime="1h")
+    assert "different max_connection_lifetime" in db.restore("db/", "-r", *JSON).notes["db/config/pg"]
+    assert db.restore("db/config/pg").code == 0
+    assert logs_in(db, postgres, "creds/app")
+
+
+def test_a_refusal_stops_only_what_depends_on_it(db, postgres):
+    """Servers answer 500 for the static roles. Each cause is named, and the driver's text is not."""
+    users = {name: new_user(postgres) for name in ("dropped", "unlisted", "stale", "root", "weak", "strong")}
+    for name, user in (("old", users["root"]), ("weak", users["weak"])):
+        connect(db, name, connection_url=postgres.url(), username=user, password=PASSWORD, allowed_roles="*")
+    connect(db, "pg", allowed_roles="*")
+    for name, connection in {"dropped": "pg", "unlisted": "pg", "stale": "old", "strong": "weak"}.items():
+        role = {"db_name": connection, "username": users[name], "rotation_period": "24h"}
+        db.ask("PUT", f"db/static-roles/{name}", role)
+    connect(db, "pg", allowed_roles="app,fixed,dropped")
+    db.back_up()
+    db.ask("DELETE", "sys/mounts/db")
+    postgres.execute(
+        f"DROP ROLE {users['dropped']}; ALTER ROLE {users['root']} PASSWORD 'newer'; "
+        f"ALTER ROLE {users['weak']} NOSUPERUSER"
+    )
+
+    done = db.restore("db/", "-r", "--enable", *JSON)
+
+    result = json.loads(done.out)
+    refused = {step["path"]: step["note"] for step in result["refused"]}
+    causes = {
+        "db/config/old": "cannot log in",
+        "db/static-roles/dropped": "its user does not exist",
+        "db/static-roles/strong": "is not allowed to change that password",
+        "db/static-roles/unlisted": "allowed_roles",
+    }
+    assert (done.code, refused.keys()) == (1, causes.keys()), done.err
+    assert all(cause in refused[path] for path, cause in causes.items()), refused
+    assert [step["path"] for step in result["heldBack"]] == ["db/static-roles/stale"]
+    assert "SQLSTATE" not in done.out + done.err
+    assert db.ask("LIST", "db/static-roles")["data"]["keys"] == ["fixed"]
+    assert logs_in(db, postgres, "creds/app")
+    assert logs_in(db, postgres, "static-creds/fixed")
+
+
+def test_password_policies_come_along(db):
+    """That of a connection and that of a role. One that the server has is replaced only by its name."""
+    lengths, folder = {"of-connection": 31, "of-role": 33}, "sys/policies/password/"
+
+    def put_policy(name, length):
+        rules = f'length = {length}\nrule "charset" {{ charset = "abcdefgh" }}'
+        db.ask("PUT", folder + name, {"policy": rules})
+
+    def generated():
+        return [len(db.read(f"db/{path}")["password"]) for path in ("static-creds/fixed", "creds/app")]
+
+    for name, length in lengths.items():
+        put_policy(name, length)
+    connect(db, "pg", password_policy="of-connection")
+    db.ask("PUT", "db/roles/app", {"credential_config": {"password_policy": "of-role"}})
+    db.back_up()
+    for path in ("sys/mounts/db", *(folder + name for name in lengths)):
+        db.ask("DELETE", path)
+
+    done = db.restore("db/", "-r", "--enable", *JSON)
+    assert (done.code, [done.plan[folder + name] for name in lengths]) == (0, ["create"] * 2), done.err
+    assert generated() == [31, 33]
+
+    for path in ("db/static-roles/fixed", f"{folder}of-connection"):
+        db.ask("DELETE", path)
+    put_policy("of-role", 40)
+    assert db.restore("db/static-roles/fixed").code == 0
+    assert db.restore("db/", "-r", "--overwrite", *JSON).plan[f"{folder}of-role"] == "changed"
+    assert generated() == [31, 40]
+    assert db.restore(f"{folder}of-role").code == 0
+    assert generated() == [31, 33]
+
+    db.use_token(RIGHTS)
+    limited = db.restore("db/", "-r", *JSON)
+    assert (limited.code, limited.plan[f"{folder}of-role"]) == (0, "not compared"), limited.err
+    for name in lengths:
+        db.ask("DELETE", folder + name)
+
+
+@pytest.mark.parametrize("site", [OPENBAO], indirect=True)
+def test_a_password_policy_follows_its_engine_into_a_namespace(site, postgres):
+    """The printed command has the path in the backup, and the one at the server."""
+    rules = 'length = 35\nrule "charset" { charset = "abcdefgh" }'
+    site.ask("PUT", "sys/policies/password/long", {"policy": rules})
+    site.ask("PUT", "sys/mounts/db", {"type": "database"})
+    login = {"username": new_user(postgres), "password": PASSWORD}
+    connect(site, "pg", connection_url=postgres.url(), password_policy="long", **login)
+    site.ask("PUT", "db/roles/app", ROLE)
+    site.back_up()
+    site.ask("DELETE", "sys/policies/password/long")
+    site.ask("PUT", "sys/namespaces/data", {})
+    site.ask("PUT", "data/sys/mounts/eu/db", {"type": "database"})
+
+    done = site.restore("db/", "-r", "--into", "data/eu/db/", *JSON)
+
+    assert (done.code, done.plan["data/sys/policies/password/long"]) == (0, "create"), done.err
+    assert len(site.read("data/eu/db/creds/app")["password"]) == 35
+    alone = site.run(printed_command(site.restore("db/", "-r", "--into", "data/eu/db", *JSON)))
+    assert (alone.code, alone.plan["data/eu/db/config/pg"]) == (0, "overwrite"), alone.err
+    site.ask("DELETE", "sys/namespaces/data")

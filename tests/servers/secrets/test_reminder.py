@@ -1,0 +1,41 @@
+"""A restore ends no mark of a shrunk backup, and says so."""
+
+import json
+
+import pytest
+from tests.cli.world import FIRST
+
+from bao_backup.cli.main import main
+from bao_backup.core.attestations.statement import AttestationKind
+from bao_backup.core.catalog.names import attestation_key
+
+pytestmark = pytest.mark.servers
+
+
+def test_only_a_mark_that_waits_is_named(accident, tmp_path, capfd):
+    """After one secret, one policy or a folder, but not after a dry run."""
+    folder, url = tmp_path / "target", accident.cluster.leader().url
+    folder.mkdir()
+    access = (
+        f"--target=file://{folder}",
+        f"--ca-file={accident.cluster.ca_file}",
+        f"--token-file={accident.token}",
+    )
+    accident.put("app/db", {"a": 1})
+    accident.cluster.policy("reminded", 'path "a" { capabilities = ["read"] }')
+    capfd.readouterr()
+    assert main(["backup", *access, f"--address={url}", "-o", "json"]) == 0
+    key = json.loads(capfd.readouterr().out)["key"]
+
+    def restore(*arguments):
+        accident.lose("app/db")
+        options = (*access, f"--to={url}", f"--unseal-keys={accident.keys}", "--yes")
+        code, err = main(["secrets", "restore", key, *arguments, *options]), capfd.readouterr().err
+        assert code == 0, err
+        return "".join(line for line in err.splitlines() if "bao-backup accept" in line)
+
+    assert restore("two/app/db") == restore("two/", "-r") == ""
+    (folder / attestation_key(key, AttestationKind.SHRUNK, FIRST)).write_text("{}")
+    assert restore("two/app/db", "--dry-run") == ""
+    for arguments in (("two/app/db",), ("sys/policies/acl/reminded",), ("two/", "-r")):
+        assert f"marked as shrunk: {key[-13:-5]}" in restore(*arguments)

@@ -1,0 +1,135 @@
+"""`secrets restore /`: the whole root namespace, on servers that no other test has written to."""
+
+import json
+
+import pytest
+from tests.harness.openbao.cluster import RaftCluster
+from tests.harness.openbao.server_program import OPENBAO, VAULT, program
+from tests.harness.process import wait_until
+from tests.servers.secrets.accident import Accident
+
+pytestmark = pytest.mark.servers
+
+WHOLE = ("/", "-r", "--enable", "-o", "json")
+ADMIN = 'path "*" { capabilities = ["create", "read", "update", "list", "sudo"] }'
+APP = 'path "kv/data/db" { capabilities = ["read"] }\npath "cards/decrypt/a" { capabilities = ["update"] }'
+PIN = 'length = 4\nrule "charset" { charset = "7" }'
+ROLE = {"role_id": "web", "bind_secret_id": False, "token_bound_cidrs": "127.0.0.1", "token_policies": "app"}
+
+
+@pytest.fixture
+def new_site(tmp_path, authority, capfd, request):
+    """Starts a server of a product."""
+
+    def start(name):
+        cluster = RaftCluster(tmp_path / name.split()[0], program(name), authority=authority)
+        request.addfinalizer(cluster.stop)
+        cluster.start()
+        return Accident(cluster, cluster.folder, capfd)
+
+    return start
+
+
+def deploy(site, namespace=""):
+    """An application's mounts, policy and role. Returns a ciphertext of its key."""
+    site.enable("kv", 2, namespace)
+    site.put("db", {"password": f"of {namespace}"}, engine=f"{namespace}kv/")
+    site.put("other", {"password": "not for the application"}, engine=f"{namespace}kv/")
+    site.ask("PUT", f"{namespace}sys/mounts/cards", {"type": "transit"})
+    site.ask("PUT", f"{namespace}sys/policies/acl/app", {"policy": APP})
+    site.ask("PUT", f"{namespace}sys/auth/apps", {"type": "approle"})
+    site.ask("PUT", f"{namespace}auth/apps/role/web", ROLE)
+    return site.ask("PUT", f"{namespace}cards/encrypt/a", {"plaintext": "YQ=="})["data"]["ciphertext"]
+
+
+def destroy(site):
+    """Remove what `deploy` has made in the root namespace."""
+    for path in ("auth/apps", "policies/acl/app", "mounts/kv", "mounts/cards", "mounts/secret"):
+        site.ask("DELETE", f"sys/{path}")
+
+
+def assert_application_works(site, ciphertext, namespace=""):
+    """It logs in, reads and decrypts, and gets no more than its policy allows."""
+    node = site.cluster.leader()
+    token = node.ask("PUT", f"{namespace}auth/apps/login", {"role_id": "web"})["auth"]["client_token"]
+    secret = node.ask("GET", f"{namespace}kv/data/db", token=token)["data"]["data"]
+    plain = node.ask("PUT", f"{namespace}cards/decrypt/a", {"ciphertext": ciphertext}, token=token)["data"]
+    assert (secret, plain["plaintext"]) == ({"password": f"of {namespace}"}, "YQ==")
+    assert node.request("GET", f"{namespace}kv/data/other", token=token).status == 403
+
+
+def test_vault_comes_back_after_everything_was_destroyed(new_site):
+    """By an administrator whose own login and policy are newer than the backup's."""
+    site = new_site(VAULT)
+    binary = ("--server-binary", str(site.cluster.binary))
+    assert "not restored" not in site.restore(*WHOLE).err
+    ciphertext = deploy(site)
+    site.cluster.policy("admin", 'path "kv/*" { capabilities = ["read"] }')
+    site.ask("PUT", "auth/token/roles/ci", {"allowed_policies": "app"})
+    site.ask("PUT", "sys/auth/token/tune", {"max_lease_ttl": "8h"})
+    site.ask("PUT", "sys/audit/file", {"type": "file", "options": {"file_path": "discard"}})
+    site.ask("PUT", "sys/policies/password/pin", {"policy": PIN})
+    site.ask("PUT", "sys/quotas/rate-limit/kv", {"path": "kv", "rate": 900})  # restored, so in no warning
+    site.back_up()
+    destroy(site)
+    site.ask("DELETE", "sys/policies/password/pin")
+    site.cluster.policy("admin", ADMIN)
+    site.cluster.policy("default", site.read("sys/policies/acl/default")["policy"] + "\n# newer")
+    site.ask("PUT", "sys/auth/rescue", {"type": "userpass"})
+    site.ask("PUT", "auth/rescue/users/ada", {"password": "hunter2", "token_policies": "admin"})
+    login = site.ask("PUT", "auth/rescue/login/ada", {"password": "hunter2"})
+    site.token.write_text(login["auth"]["client_token"])
+
+    assert "restore /: the path is a namespace" in site.restore("/").err
+    assert "nothing is mounted at this path" in site.restore("", "-r", "--enable").err
+    assert site.restore("/", "-r", "--dry-run", "-o", "json").plan["kv/"] == "left out"
+    risky = site.restore(*WHOLE, *binary, "--overwrite", "--dry-run")
+    assert "this restore's token has the policy sys/policies/acl/admin" in risky.err
+    assert "the policy sys/policies/acl/app" not in risky.err
+    done = site.restore(*WHOLE, *binary)
+
+    assert done.code == 0, done.err
+    assert_application_works(site, ciphertext)
+    assert site.read("sys/policies/password/pin/generate") == {"password": "7777"}
+    assert {path: action for path, action in done.plan.items() if action != "create"} == {
+        "sys/policies/acl/admin": "changed",
+        "sys/policies/acl/default": "changed",
+        "sys/policies/acl/default-ceiling": "unchanged",
+    }
+    assert "logins get this policy" in done.notes["sys/policies/acl/default"]
+    [warning] = (text for text in json.loads(done.out)["warnings"] if text.startswith("not restored"))
+    assert "root namespace: the audit devices; the token roles; the tuning of auth/token/." in warning
+    assert "this restore's token" not in done.err
+
+
+def test_openbao_comes_back_with_its_namespaces(new_site):
+    """One namespace was deleted, and one has only lost a mount. Vault takes all that is outside them."""
+    site = new_site(OPENBAO)
+    binary = ("--server-binary", str(site.cluster.binary))
+    assert "not restored" not in site.restore(*WHOLE).err
+    for path in ("sys/namespaces/shop", "shop/sys/namespaces/eu"):
+        site.ask("PUT", path, {})
+    ciphertexts = {namespace: deploy(site, namespace) for namespace in ("", "shop/", "shop/eu/")}
+    site.back_up()
+    destroy(site)
+    site.ask("DELETE", "shop/sys/mounts/cards")
+    child = "shop/sys/namespaces/eu"
+    wait_until("the deletion", lambda: site.status("DELETE", child) and site.read(child) is None, seconds=60)
+
+    done = site.restore(*WHOLE, *binary)
+
+    assert done.code == 0, done.err
+    for namespace, ciphertext in ciphertexts.items():
+        assert_application_works(site, ciphertext, namespace)
+    site.ask("PUT", "shop/sys/policies/acl/app", {"policy": ADMIN})
+    admin = site.ask("PUT", "shop/auth/token/create", {"policies": "app"})["auth"]["client_token"]
+    site.token.write_text(admin)
+    risky = site.restore("shop/sys/policies/acl/app")
+    assert "this restore's token has the policy shop/sys/policies/acl/app" in risky.out + risky.err
+
+    vault = new_site(VAULT)
+    vault.snapshot, vault.keys = site.snapshot, site.keys
+    moved = vault.restore(*WHOLE, *binary)
+    assert (moved.code, moved.plan["shop/"]) == (1, "left out"), moved.err
+    assert "this server does not support namespaces" in moved.notes["shop/"]
+    assert_application_works(vault, ciphertexts[""])

@@ -1,0 +1,142 @@
+"""`disable_upsert` is on while a transit engine is filled, and as it was afterwards."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from functools import partial
+
+import pytest
+from tests.harness.http_server import HANG_UP, json_response
+from tests.servers.secrets.test_transit import JSON, RIGHTS, TEXT, decrypts, delete, encrypt
+
+pytestmark = pytest.mark.servers
+
+WHOLE = ("cards/", "-r", "--enable")
+
+
+def fill(site, config=None, engine="cards"):
+    """Back up two keys. Returns their ciphertexts."""
+    site.ask("PUT", f"sys/mounts/{engine}", {"type": "transit"})
+    old = {name: encrypt(site, name) for name in ("a", "b")}
+    if config is not None:
+        site.ask("PUT", f"{engine}/config/keys", {"disable_upsert": config})
+    site.back_up()
+    return old
+
+
+def is_closed(site):
+    """Whether `disable_upsert` is on."""
+    return site.read("cards/config/keys")["disable_upsert"]
+
+
+def assert_restored(site, old, *, closed=False):
+    """The keys work, the flag is as expected, and no marker is left."""
+    assert all(decrypts(site, name, ciphertext) for name, ciphertext in old.items())
+    assert is_closed(site) == closed
+    assert site.status("LIST", "cubbyhole/bao-backup") == 404
+
+
+@pytest.mark.parametrize("config", [None, False, True])
+def test_an_application_gets_no_new_key(site, config):
+    """It encrypts just before each key is written, in a new engine and in one that has lost its keys."""
+    old = fill(site, config)
+    statuses = []
+
+    def application(request, forward):
+        if "/restore/" in request.path:
+            path = f"cards/encrypt/{request.path.rpartition('/')[2]}"
+            statuses.append(site.status("PUT", path, {"plaintext": TEXT}))
+        return forward()
+
+    with site.front(application) as front:
+        site.ask("DELETE", "sys/mounts/cards")
+        plan = site.restore(*WHOLE, "--dry-run", *JSON)
+        assert "briefly open to clients" in json.loads(plan.out)["warnings"][0]
+        assert site.status("LIST", "cubbyhole/bao-backup") == 404
+        done = site.restore(*WHOLE, to=front.url)
+        assert done.code == 0, done.err
+        assert_restored(site, old, closed=bool(config))
+        for name in old:
+            delete(site, name)
+        done = site.restore("cards/keys/", "-r", to=front.url)
+    assert (done.code, "warning" in done.err) == (0, False), done.err
+    assert_restored(site, old, closed=bool(config))
+    assert statuses == [400] * 4
+
+
+def test_a_second_run_puts_it_back_after_a_kill_at_each_write(site):
+    """The writes are the marker, the mount, the flag, two keys, and the flag again. Last comes Ctrl-C."""
+    old = fill(site)
+    files = ("--token-file", site.token, "--unseal-keys", site.keys)
+    command = [sys.executable, "-m", "bao_backup", "secrets", "restore", site.snapshot, *WHOLE, *files]
+
+    def stop(last, sign, sent, running, request, forward):
+        response = forward()
+        sent.append(request.path)
+        if sent[last - 1 : last] == [request.path]:
+            os.kill(running[0].pid, sign)
+        return response
+
+    for last, sign in [*((last, signal.SIGKILL) for last in (1, 2, 3, 5, 6)), (3, signal.SIGINT)]:
+        site.ask("DELETE", "sys/mounts/cards")
+        running = []
+        with site.front(partial(stop, last, sign, [], running)) as front:
+            running.append(subprocess.Popen([*command, "--to", front.url, "--yes"], stderr=subprocess.PIPE))
+            said = running[0].communicate(timeout=100)[1].decode()
+        assert running[0].returncode != 0, said
+        if last in (3, 5):
+            assert is_closed(site)
+        assert ("disable_upsert is still enabled" in said) == (sign == signal.SIGINT), said
+        again = site.restore(*WHOLE)
+        assert again.code == 0, again.err
+        assert ("an interrupted restore left disable_upsert enabled" in again.err) == (last in (3, 5))
+        assert_restored(site, old)
+
+
+def test_it_stays_on_while_a_key_is_missing(site):
+    """Neither one key alone nor another token ends that. A lost response to the flag is read back."""
+    old = fill(site)
+    site.ask("DELETE", "sys/mounts/cards")
+
+    def fail(request, forward):
+        if request.path.endswith("/restore/b"):
+            return json_response(400, {"errors": ["no"]})
+        response = forward()
+        return HANG_UP if request.path.endswith("/config/keys") else response
+
+    with site.front(fail) as front:
+        failed = site.restore(*WHOLE, to=front.url)
+    assert (failed.code, "disable_upsert is still enabled" in failed.err) == (1, True), failed.err
+    assert site.restore("cards/keys/a").code == 0
+    site.use_token(RIGHTS)
+    other = site.restore("cards/", "-r")
+    assert (other.code, "bao write cards/config/keys disable_upsert=false" in other.err) == (0, True)
+    assert is_closed(site)
+    site.token.write_text(site.cluster.root_token)
+    assert site.restore(*WHOLE).code == 0
+    assert_restored(site, old)
+
+
+def test_a_token_without_the_permission_is_warned(site):
+    """The restore goes on. If an application then takes a name, that is a failure, also in the next run."""
+    old = fill(site)
+    for name in old:
+        delete(site, name)
+    site.use_token({path: RIGHTS[path] for path in ("cards/keys/*", "cards/restore/*")})
+
+    def application(request, forward):
+        if request.path.endswith("/restore/b"):
+            site.ask("PUT", "cards/keys/b", {"type": "aes128-gcm96"})
+        return forward()
+
+    with site.front(application) as front:
+        first = site.restore("cards/", "-r", to=front.url)
+    assert "the token lacks read on cards/config/keys, update on cards/config/keys" in first.err
+    assert decrypts(site, "a", old["a"])
+    for run in (first, site.restore("cards/", "-r")):
+        assert (run.code, "--into cards/keys/b-restored" in run.err) == (1, True), run.err
+    delete(site, "b")
+    assert site.restore("cards/", "-r").code == 0
+    assert_restored(site, old)

@@ -1,0 +1,52 @@
+"""Keys that people type: never shown, and the terminal is as before afterwards, also after Ctrl-C."""
+
+from __future__ import annotations
+
+import os
+import pty
+import select
+import subprocess
+import sys
+import termios
+import time
+
+import pytest
+from tests.harness.process import SLOWER
+
+ASK = """
+from bao_backup.core.errors.base import InterruptedRunError
+from bao_backup.terminal.secret_prompt import ask_hidden
+from bao_backup.wiring import stopped_by_signals
+with stopped_by_signals() as stop:
+    try:
+        print("length", len(ask_hidden("Key:", stop)))
+    except InterruptedRunError:
+        print("interrupted")
+"""
+
+
+def read_until(master: int, text: str) -> str:
+    """The terminal's output until this text appears."""
+    shown, deadline = "", time.monotonic() + 30 * SLOWER
+    while text not in shown:
+        assert time.monotonic() < deadline, shown
+        if select.select([master], [], [], 0.1)[0]:
+            shown += os.read(master, 4096).decode()
+    return shown
+
+
+@pytest.mark.parametrize(("typed", "answer"), [("hidden-key\n", "length 10"), ("hidden\x03", "interrupted")])
+def test_what_is_typed_is_not_shown(typed: str, answer: str) -> None:
+    """And the next command's input is shown again."""
+    master, slave = pty.openpty()
+    process = subprocess.Popen(
+        ["setsid", "--ctty", "--wait", sys.executable, "-c", ASK], stdin=slave, stdout=slave, stderr=slave
+    )
+    read_until(master, "Key:")
+    assert not termios.tcgetattr(slave)[3] & termios.ECHO
+    os.write(master, typed.encode())
+    assert "hidden" not in read_until(master, answer)
+    assert process.wait(30 * SLOWER) == 0
+    assert termios.tcgetattr(slave)[3] & termios.ECHO
+    os.close(master)
+    os.close(slave)
