@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
+from tests.cli.retries import restores_retrying
 from tests.cli.world import CONFIGURING, NOT_ASKED, Answer, World
 from tests.harness.ports import free_ports
 
@@ -44,7 +45,8 @@ def command(world: World, capsys: pytest.CaptureFixture[str]) -> Command:
     def run(*arguments: str, config: Path | None = world.config, retry: RestoreRetryPolicy = QUICK) -> Answer:
         capsys.readouterr()
         chosen = () if config is None else ("--config", str(config))
-        code = main([*arguments, *chosen], restore_retry=retry)
+        with restores_retrying(retry):
+            code = main([*arguments, *chosen])
         captured = capsys.readouterr()
         return Answer(code, captured.out, captured.err)
 

@@ -15,10 +15,11 @@ from bao_backup.core.documents.auth import Auth, ServerAccess
 from bao_backup.core.documents.connection import ConnectionSpec
 from bao_backup.core.documents.target import Target
 from bao_backup.core.run.outcome import Result
-from bao_backup.core.run.result import decode_result
+from bao_backup.core.run.result import decode_result, failed
 from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.server.auth_methods import AuthMethod
-from bao_backup.executor.backup import Ports, RunOutcome, run_backup
+from bao_backup.executor.backup import Ports, RunOutcome, execute_backup
+from bao_backup.executor.runner import run_framed
 from bao_backup.ports import Bao, Clock, Store
 
 SECRET = "hvs.do-not-tell"
@@ -50,12 +51,17 @@ class Run:
 
     def end(self, load: Callable[[], RunSettings] | None = None) -> RunOutcome:
         """How it ended."""
-        return run_backup(
+        environment = {"AWS_SECRET_ACCESS_KEY": SECRET}
+        ports = Ports(self._open, lambda _settings: self.bao)
+        return run_framed(
             load or (lambda: self.settings),
-            environment={"AWS_SECRET_ACCESS_KEY": SECRET},
+            lambda settings, context: execute_backup(settings, context, environment, ports),
+            lambda error, start, end: RunOutcome(failed(error, started=start, finished=end), error),
+            doing="take a backup",
             result_file=self.file,
+            last=False,
+            clock=self.clock,
             reporter=self.site.reporter,
-            ports=Ports(self._open, lambda _settings: self.bao, lambda: self.clock),
         )
 
     @property

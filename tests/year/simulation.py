@@ -177,7 +177,7 @@ class Year:
 
     def _back_up(self, run):
         settings = replace(self.settings, key=run.key, slot=run.slot, trigger=run.trigger)
-        ports = Ports(lambda *_: self.store, lambda _: MemoryBao(self.server), lambda: self)
+        ports = Ports(lambda *_: self.store, lambda _: MemoryBao(self.server))
         if self.server.accepts_login:
             self.taken[run.key] = self.now()
         return execute_backup(settings, self.context, {}, ports).result

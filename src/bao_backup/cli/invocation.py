@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from typing import NamedTuple, TypeVar
 
 import click
 from click.globals import push_context
-
-if TYPE_CHECKING:  # only restores load it
-    from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 T = TypeVar("T")
 
@@ -20,8 +17,6 @@ class Invocation(NamedTuple):
 
     #: Print the cause of an error, too.
     verbose: bool = False
-    #: How often and how long a restore tries; None: the default.
-    restore_retry: RestoreRetryPolicy | None = None
     #: The command line without the program's name, for hints that repeat it.
     arguments: tuple[str, ...] = ()
 

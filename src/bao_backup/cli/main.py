@@ -9,21 +9,16 @@ import sys
 import threading
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 #: The commands that write a result after SIGTERM.
 _LEAVE_RESULTS = frozenset({"backup", "check", "copy", "drill", "prune", "scrub"})
 
 
-def main(arguments: Sequence[str] | None = None, *, restore_retry: RestoreRetryPolicy | None = None) -> int:
+def main(arguments: Sequence[str] | None = None) -> int:
     """Run the command line, and return the exit code. Without --verbose, no traceback is printed.
 
     Args:
         arguments: the words after the program's name; None: those of this process.
-        restore_retry: how often and how long a restore tries; None: the default.
     """
     try:
         from bao_backup.cli.program import call
@@ -32,7 +27,7 @@ def main(arguments: Sequence[str] | None = None, *, restore_retry: RestoreRetryP
         from bao_backup.terminal.output import print_message
 
         with warning_to(lambda text: print_message(one_line(f"warning: {text}"))):
-            return call(sys.argv[1:] if arguments is None else list(arguments), restore_retry)
+            return call(sys.argv[1:] if arguments is None else list(arguments))
     except KeyboardInterrupt:
         if sys.stderr is not None:
             # Only commands without partial work end here; the others handle signals themselves.

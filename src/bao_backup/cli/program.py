@@ -7,7 +7,6 @@ import os
 import sys
 from contextlib import ExitStack, nullcontext
 from functools import partial
-from typing import TYPE_CHECKING
 
 import click
 from click.exceptions import NoArgsIsHelpError
@@ -30,9 +29,6 @@ from bao_backup.pipes import reading_once
 from bao_backup.signals import answering_interrupts
 from bao_backup.terminal.errors import errors_go_to_terminal
 from bao_backup.terminal.output import bound_paths, completing_hints, discard_output, print_error
-
-if TYPE_CHECKING:
-    from bao_backup.flows.restore.session import RestoreRetryPolicy
 
 NAME = "bao-backup"
 #: The shell's completion script calls the program with this variable.
@@ -154,7 +150,7 @@ def program() -> None:
 add_help(program)
 
 
-def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) -> int:
+def call(arguments: list[str]) -> int:
     """Run the command line, and return the exit code. Every failure is printed on standard error.
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
@@ -167,7 +163,7 @@ def call(arguments: list[str], restore_retry: RestoreRetryPolicy | None = None) 
         try:
             arguments = expand_aliases(program, arguments)
             hints.enter_context(completing_hints(partial(_complete_hints, arguments)))
-            return _dispatch(arguments, Invocation(verbose, restore_retry, tuple(arguments)))
+            return _dispatch(arguments, Invocation(verbose, tuple(arguments)))
         except NoArgsIsHelpError as error:
             click.echo(short_help(error.ctx), err=True)
             return 1

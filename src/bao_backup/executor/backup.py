@@ -6,12 +6,10 @@ import os
 import secrets
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime
-from pathlib import Path
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from bao_backup.adapters.system import SystemClock
 from bao_backup.core.attestations.statement import PublicKey
 from bao_backup.core.catalog.backups import KeysProof, StoredBackup, VerifyLevel
 from bao_backup.core.catalog.listing import catalogue, count_damaged
@@ -26,7 +24,6 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.schedule.credential_expiry import earliest_first
 from bao_backup.core.targets.emptied import holdings_of
 from bao_backup.executor.retention import apply_retention
-from bao_backup.executor.runner import run_framed
 from bao_backup.executor.targets.nesting import describe_nesting
 from bao_backup.flows.attestations.last_checks import PassedDrill, last_drill, last_verification
 from bao_backup.flows.backup.run import BackupFlow, CompletedBackup, RetryPolicy
@@ -61,35 +58,6 @@ class Ports(NamedTuple):
 
     store: Callable[[RunSettings, Mapping[str, str]], Store] = store_of
     bao: Callable[[RunSettings], Bao] = bao_of
-    clock: Callable[[], Clock] = SystemClock
-
-
-def run_backup(
-    load: Callable[[], RunSettings],
-    *,
-    environment: Mapping[str, str],
-    result_file: Path | None,
-    reporter: Reporter,
-    ports: Ports | None = None,
-    last: bool = False,
-    retry: RetryPolicy | None = None,
-) -> RunOutcome:
-    """Execute one backup, write its result, and return its outcome. See `run_framed`."""
-    ports = ports or Ports()
-
-    def fail(error: BaoBackupError, started: datetime, finished: datetime) -> RunOutcome:
-        return RunOutcome(failed(error, started=started, finished=finished), error)
-
-    return run_framed(
-        load,
-        lambda settings, context: execute_backup(settings, context, environment, ports, retry),
-        fail,
-        doing="take a backup",
-        result_file=result_file,
-        last=last,
-        clock=ports.clock(),
-        reporter=reporter,
-    )
 
 
 def execute_backup(

@@ -22,7 +22,7 @@ from bao_backup.core.catalog.names import parse_key
 from bao_backup.core.errors.base import InternalError
 from bao_backup.core.run.result import decode_result
 from bao_backup.core.run.settings import RunSettings
-from bao_backup.executor.backup import run_backup
+from bao_backup.executor.targets.fallback import TargetLog, run_backups
 from bao_backup.terminal.progress import LogReporter
 
 
@@ -250,7 +250,14 @@ def test_an_unforeseen_failure_is_a_result_too(tmp_path: Path) -> None:
         raise LookupError("hvs.SECRET")
 
     file = tmp_path / "result.json"
-    ended = run_backup(load, environment={}, result_file=file, reporter=LogReporter(quiet=True))
+    ended = run_backups(
+        load,
+        environment={},
+        result_file=file,
+        reporter=LogReporter(quiet=True),
+        retry=None,
+        targets=TargetLog(failed_before=tuple),
+    )
     assert isinstance(ended.error, InternalError)
     assert (ended.result.exit_code, ended.result.reason) == (8, "InternalError")
     assert "SECRET" not in file.read_text()

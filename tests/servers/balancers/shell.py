@@ -7,6 +7,7 @@ import secrets
 from pathlib import Path
 
 import pytest
+from tests.cli.retries import restores_retrying
 from tests.cli.world import Answer
 from tests.harness.openbao.cluster import RaftCluster
 
@@ -33,7 +34,8 @@ class Shell:
         words += ["--ca-file", str(self.cluster.ca_file), "--token-file", str(self.token_file)]
         words += [word for address in addresses for word in (option, address)]
         self._capsys.readouterr()
-        code = main([*words, *more], restore_retry=RestoreRetryPolicy(pause=0.2, settle_wait=120))
+        with restores_retrying(RestoreRetryPolicy(pause=0.2, settle_wait=120)):
+            code = main([*words, *more])
         captured = self._capsys.readouterr()
         return Answer(code, captured.out, captured.err)
 

@@ -53,7 +53,10 @@ def run_backups(
     retry: RetryPolicy | None,
     targets: TargetLog,
 ) -> RunOutcome:
-    """As `run_backup`, as this process's last work. A manager starts each attempt and each copy itself."""
+    """Execute a backup as this process's last work, and write its result.
+
+    From cron, this includes the fallback attempts and the copies. A manager starts each of those itself.
+    """
 
     def run(loaded: RunSettings | SlotRuns, context: RunContext) -> RunOutcome:
         def attempt(settings: RunSettings) -> RunOutcome:

@@ -560,8 +560,8 @@ def test_a_jobs_environment_and_options_do_not_go_together(
 
 def test_the_way_back_keeps_the_other_options(site: RestoreWorld) -> None:
     """It drops only what was about the restored backup, and the confirmation."""
-    options = ("--wait", "7", "--deadline", "9m", "--expect-version", "2.4.4")
+    options = ("--wait", "7s", "--deadline", "9m", "--expect-version", "2.4.4")
     back = site.command("restore", "--latest", "--yes", *options).out.splitlines()[-2]
-    assert " --wait 7" in back
+    assert " --wait 7s" in back
     assert " --deadline 9m" in back
     assert not {"--latest", "--yes", "--expect-version"} & set(back.split())

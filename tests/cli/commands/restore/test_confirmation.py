@@ -26,8 +26,7 @@ QUESTION = "Type default/prod to continue"
 PROGRAM = """
 import sys
 from bao_backup.cli.main import main
-from bao_backup.flows.restore.session import RestoreRetryPolicy
-sys.exit(main(restore_retry=RestoreRetryPolicy(pause=0.01)))
+sys.exit(main())
 """
 _CODES = re.compile(rb"\x1b\[[0-9;?]*[A-Za-z]")
 

@@ -239,20 +239,19 @@ def restore_command(
             manager, source, _choice(given), yes=given["yes"], dry_run=dry_run, output=output
         )
         return code
-    retry = invocation.restore_retry
     if _is_job(dry_run=dry_run):
         order: RestoreOrder = JobOrder()
         # An operator may be about to initialise the servers.
-        retry = retry or RestoreRetryPolicy(uninitialized_wait=inf)
+        retry = RestoreRetryPolicy(uninitialized_wait=inf)
     else:
         order = _by_person(source, given, verbose=invocation.verbose)
-        retry = retry or retry_policy(RestoreRetryPolicy, given["wait"])
+        retry = retry_policy(RestoreRetryPolicy, given["wait"])
     with order.collect_warnings():
         return _run(order, retry, result, output, verbose=invocation.verbose)
 
 
 def _run(
-    order: RestoreOrder, retry: RestoreRetryPolicy | None, result: Path | None, output: str, *, verbose: bool
+    order: RestoreOrder, retry: RestoreRetryPolicy, result: Path | None, output: str, *, verbose: bool
 ) -> int:
     """Execute the restore, print its outcome, and return the exit code."""
     with reporter_for() as reporter:
