@@ -1,41 +1,92 @@
-"""Sends our own requests to a Google bucket, except uploads and deletions."""
+"""The authenticated client for all requests to a GCS bucket that do not go through obstore."""
 
 from __future__ import annotations
 
+import ssl
+from collections.abc import Callable, Mapping
+from math import inf
 from typing import NamedTuple
+from urllib.parse import quote
 
 from bao_backup.adapters.storage.errors.translate import Translator
 from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvider
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask
+from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
 from bao_backup.core.documents.target import Target
 from bao_backup.net.client import Client
 
 
-class BucketReader(NamedTuple):
-    """The context of these requests."""
+class GcsClient(NamedTuple):
+    """Sends requests with a bearer token, using the target's proxy and timeouts. Thread-safe."""
 
-    #: The service's URL, without a slash at its end.
-    service: str
+    #: The service's URL, without a trailing slash.
+    endpoint: str
     login: GoogleCredentialProvider
     translator: Translator
     target: Target
-    client: Client
+    #: Returns the TLS context. It is called for every new connection, so it should cache its result.
+    tls_context: Callable[[], ssl.SSLContext]
+
+    @property
+    def quoted_bucket(self) -> str:
+        """The bucket's name, percent-encoded for use in a path."""
+        return quote(self.target.bucket, safe="")
+
+    def object_path(self, key: str) -> str:
+        """Return the path of an object in the JSON API."""
+        return f"/storage/v1/b/{self.quoted_bucket}/o/{quote(key, safe='')}"
 
     def get(self, verb: str, path: str) -> HttpAnswer:
-        """Get the resource at `path`. `verb` is the action, for errors. Raises StorageError."""
-        return call_with_retries(lambda: self._send(verb, path), self.target)
+        """Fetch a resource, with retries. `verb` names the operation in errors. Raises StorageError."""
+        return self._send_with_retries(verb, "GET", path)
 
     def patch(self, verb: str, path: str, body: bytes) -> HttpAnswer:
-        """Change the resource at `path` by this JSON. Raises StorageError."""
-        return call_with_retries(lambda: self._send(verb, path, body), self.target)
+        """Update a resource with a JSON body, with retries. Raises StorageError."""
+        return self._send_with_retries(verb, "PATCH", path, body, {"Content-Type": "application/json"})
 
-    def _send(self, verb: str, path: str, body: bytes | None = None) -> HttpAnswer:
-        typed = {"Content-Type": "application/json"} if body else {}
-        headers = {"Authorization": f"Bearer {self.login.current().token}", **typed}
-        doing, timeout = self.translator.named(verb), self.target.request_timeout_seconds
-        method, url = "PATCH" if body else "GET", f"{self.service}/{path}"
-        answer = ask(self.client, doing, method, url, headers, body, timeout)
-        if answer.status >= 300:
-            raise self.translator.answered(answer.status, answer.text, verb, "", answer.headers)
-        return answer
+    def persistent_connection(self) -> Client:
+        """Return an HTTP client for `send` that reuses one connection. The caller must close it."""
+        return client_for(self.target, self.tls_context, keep=inf)
+
+    def send(
+        self,
+        doing: str,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        headers: Mapping[str, str] | None = None,
+        connection: Client | None = None,
+    ) -> HttpAnswer:
+        """Send one request without retries, and return the response whatever its status.
+
+        Args:
+            doing: names the operation in errors.
+            method: the HTTP method.
+            path: the path and query to append to the endpoint, with a leading slash.
+            body: the request body.
+            headers: sent in addition to the Authorization header.
+            connection: from `persistent_connection`. By default, the request gets its own connection.
+
+        Raises:
+            StorageError: the login failed, or no response arrived.
+        """
+        all_headers = {"Authorization": f"Bearer {self.login.current().token}", **(headers or {})}
+        http = connection or client_for(self.target, self.tls_context)
+        url = f"{self.endpoint}{path}"
+        return ask(http, doing, method, url, all_headers, body, self.target.request_timeout_seconds)
+
+    def _send_with_retries(
+        self,
+        verb: str,
+        method: str,
+        path: str,
+        body: bytes | None = None,
+        headers: Mapping[str, str] | None = None,
+    ) -> HttpAnswer:
+        def attempt() -> HttpAnswer:
+            response = self.send(self.translator.named(verb), method, path, body, headers)
+            if response.status >= 300:
+                raise self.translator.answered(response.status, response.text, verb, "", response.headers)
+            return response
+
+        return call_with_retries(attempt, self.target)

@@ -6,7 +6,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from bao_backup.adapters.storage.gcs.client import BucketReader
+from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.core.errors.storage import StorageDeniedError, StorageError
 from bao_backup.core.storage.facts import ExpiryRule, SparedPins, StoreFacts, UnknownFact
 from bao_backup.core.values import prepare_for_threads
@@ -58,14 +58,14 @@ class _Bucket(msgspec.Struct, rename="camel"):
 prepare_for_threads(_Bucket)
 
 
-def ask_facts(reader: BucketReader) -> StoreFacts:
+def ask_facts(client: GcsClient) -> StoreFacts:
     """Read the bucket's facts. This needs the right storage.buckets.get.
 
     Raises StorageError if the bucket does not respond, or denies the request.
     """
-    name = quote(reader.target.bucket, safe="")
+    path = f"/storage/v1/b/{client.quoted_bucket}?fields={quote(_FIELDS, safe='')}"
     try:
-        answer = reader.get("inspect", f"storage/v1/b/{name}?fields={quote(_FIELDS, safe='')}")
+        answer = client.get("inspect", path)
     except StorageDeniedError:
         unseen = UnknownFact.NOT_PERMITTED
         return StoreFacts(
@@ -75,7 +75,7 @@ def ask_facts(reader: BucketReader) -> StoreFacts:
         bucket = msgspec.json.decode(answer.body, type=_Bucket)
     except msgspec.MsgspecError as error:
         raise StorageError(
-            reader.translator.named("inspect"), "the response is not valid bucket metadata"
+            client.translator.named("inspect"), "the response is not valid bucket metadata"
         ) from error
     return _facts(bucket)
 

@@ -6,11 +6,10 @@ Source: Cloud Storage documentation, "Object holds", and JSON API, "Objects: pat
 from __future__ import annotations
 
 from datetime import datetime
-from urllib.parse import quote
 
 import msgspec
 
-from bao_backup.adapters.storage.gcs.client import BucketReader
+from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.errors.storage import StorageError
 
@@ -23,19 +22,19 @@ class _Held(msgspec.Struct, rename="camel"):
     metadata: dict[str, str | None] = msgspec.field(default_factory=dict)
 
 
-def exempt(reader: BucketReader, key: str, until: datetime | None) -> bool:
+def exempt(client: GcsClient, key: str, until: datetime | None) -> bool:
     """As `Store.exempt`. A hold has no end, so it would keep retention from a backup whose pin has ended."""
     if until not in (None, FOREVER):
         return False
-    path = f"storage/v1/b/{quote(reader.target.bucket, safe='')}/o/{quote(key, safe='')}"
+    path = client.object_path(key)
     try:
-        found = msgspec.json.decode(reader.get("inspect", path).body, type=_Held)
+        found = msgspec.json.decode(client.get("inspect", path).body, type=_Held)
     except msgspec.MsgspecError as error:
         raise StorageError(
-            reader.translator.named("inspect", key), "the response is not valid object metadata"
+            client.translator.named("inspect", key), "the response is not valid object metadata"
         ) from error
     if until is not None and not found.temporary_hold:
-        reader.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=True, metadata={MARK: "pin"})))
+        client.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=True, metadata={MARK: "pin"})))
     elif until is None and found.metadata.get(MARK):
-        reader.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=False, metadata={MARK: None})))
+        client.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=False, metadata={MARK: None})))
     return True

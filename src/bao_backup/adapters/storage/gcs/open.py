@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime
-from functools import partial
+from functools import cache, partial
 from urllib.parse import quote, urlencode
 
 from obstore.store import GCSStore
@@ -18,7 +18,7 @@ from bao_backup.adapters.storage.adapter import StoreAdapter
 from bao_backup.adapters.storage.credentials.reload import Again, ReloadedCredentials
 from bao_backup.adapters.storage.credentials.request import RequestContext
 from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.gcs.client import BucketReader
+from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.adapters.storage.gcs.codes import STORE
 from bao_backup.adapters.storage.gcs.holds import exempt
 from bao_backup.adapters.storage.gcs.identity import Identity, choose_identity
@@ -31,7 +31,7 @@ from bao_backup.adapters.storage.http.connection import (
     retry_options,
     split_endpoint,
 )
-from bao_backup.adapters.storage.http.request import client_for, read_xml
+from bao_backup.adapters.storage.http.request import read_xml
 from bao_backup.adapters.storage.object_store.chunks import ChunkSource, close
 from bao_backup.adapters.storage.object_store.conditional_writes import write_once
 from bao_backup.adapters.storage.object_store.pages import ListingPage, page_query, read_page
@@ -135,10 +135,9 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
             retry_config=retry_options(target),
             credential_provider=login,
         )
-    trust = partial(trusting, authorities, unverified=target.insecure_skip_verify)
-    uploads = GcsUploads(endpoint, login, translator, target, trust)
-
-    reader = BucketReader(endpoint, login, translator, target, client_for(target, trust))
+    tls_context = cache(partial(trusting, authorities, unverified=target.insecure_skip_verify))
+    client = GcsClient(endpoint, login, translator, target, tls_context)
+    uploads = GcsUploads(client)
 
     # A translator remembers a failed login, and that of holds must not explain other errors.
     apart = Translator(location, STORE)
@@ -147,7 +146,7 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
     def describe() -> StoreFacts:
         from bao_backup.adapters.storage.gcs.facts import ask_facts  # noqa: PLC0415 - rarely wanted
 
-        return ask_facts(reader)
+        return ask_facts(client)
 
     place = ObjectStoreHandle(
         store,
@@ -155,17 +154,17 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
         translator,
         lambda _prefix, _dead_after: 0,
         uploads.delete,
-        list_page=partial(_list_page, reader),
+        list_page=partial(_list_page, client),
         describe=describe,
-        exempt=partial(exempt, reader._replace(login=for_holds, translator=apart)),
+        exempt=partial(exempt, client._replace(login=for_holds, translator=apart)),
     )
     return GoogleBucket(place, target, uploads)
 
 
-def _list_page(reader: BucketReader, folder: str, token: str) -> ListingPage:
+def _list_page(client: GcsClient, folder: str, token: str) -> ListingPage:
     """A page by Google's XML API. Raises ValueError or StorageError."""
     query = urlencode(page_query(folder, token), quote_via=quote)
-    return read_page(read_xml(reader.get("list", f"{quote(reader.target.bucket, safe='')}?{query}").body))
+    return read_page(read_xml(client.get("list", f"/{client.quoted_bucket}?{query}").body))
 
 
 def _login_in_words(_target: Target, credentials: Mapping[str, str], doing: str) -> str:

@@ -15,22 +15,17 @@ import base64
 import hashlib
 import re
 import secrets
-import ssl
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
 from datetime import UTC, datetime
-from functools import cache
-from math import inf
 from typing import NamedTuple
 from urllib.parse import parse_qs, quote, urlsplit
 
 import msgspec
 
-from bao_backup.adapters.storage.errors.translate import Translator
-from bao_backup.adapters.storage.gcs.token_services import GoogleCredentialProvider
+from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.adapters.storage.http.connection import call_with_retries
-from bao_backup.adapters.storage.http.request import HttpAnswer, ask, client_for
-from bao_backup.core.documents.target import Target
+from bao_backup.adapters.storage.http.request import HttpAnswer
 from bao_backup.core.errors.base import BaoBackupError
 from bao_backup.core.errors.storage import StorageError, StorageUnavailableError
 from bao_backup.core.errors.verification import StoredDiffersError
@@ -77,7 +72,7 @@ prepare_for_threads(CreatedObject)
 
 class _Session(NamedTuple):
     key: str
-    url: str
+    path: str
     #: It keeps one connection for all parts.
     link: Client
 
@@ -85,25 +80,15 @@ class _Session(NamedTuple):
 class GcsUploads:
     """Writes objects into one bucket."""
 
-    def __init__(
-        self,
-        url: str,
-        login: GoogleCredentialProvider,
-        translator: Translator,
-        target: Target,
-        context: Callable[[], ssl.SSLContext],
-    ) -> None:
-        """`url` is that of the service, without a final slash."""
-        self._service = url
-        self._login = login
-        self._translator = translator
-        self._target = target
-        self._trust = cache(context)
+    def __init__(self, client: GcsClient) -> None:
+        self._client = client
+        self._translator = client.translator
+        self._target = client.target
 
     def put(self, key: str, chunks: Iterator[bytes]) -> CreatedObject:
         """Upload in parts, with one of them in memory. After an error, nothing becomes visible."""
         about, digest, made = self._about(datetime.now(UTC)), hashlib.md5(usedforsecurity=False), None
-        with closing(client_for(self._target, self._trust, keep=inf)) as link:
+        with closing(self._client.persistent_connection()) as link:
             session = call_with_retries(lambda: self._begin(key, about, link), self._target)
             try:
                 for part in parts(chunks, max(self._target.part_size // QUANTUM, 1) * QUANTUM):
@@ -113,7 +98,7 @@ class GcsUploads:
             except BaseException:
                 # Google removes the upload after a week. Report the first error.
                 with suppress(StorageError):
-                    self._ask("DELETE", session.url, session.key, link=link)
+                    self._client.send(self._doing(key), "DELETE", session.path, connection=link)
                 raise
         if made is None:
             raise StorageUnavailableError(
@@ -132,19 +117,21 @@ class GcsUploads:
 
     def delete(self, stored: Stored) -> None:
         """Delete the object. Raises ObjectChangedError if it has another generation."""
-        bucket, key = quote(self._target.bucket, safe=""), stored.key
+        key = stored.key
         condition = f"?ifGenerationMatch={stored.version}" if stored.version else ""
-        url = f"{self._service}/storage/v1/b/{bucket}/o/{quote(key, safe='')}{condition}"
+        path = self._client.object_path(key) + condition
 
         def attempt() -> None:
-            answer = self._ask("DELETE", url, key)
+            answer = self._client.send(self._doing(key), "DELETE", path)
             if answer.status >= 300:
                 raise self._translator.answered(answer.status, answer.text, "delete", key, answer.headers)
 
         call_with_retries(attempt, self._target)
 
     def _upload(self, key: str, body: bytes, generation: str) -> CreatedObject:
-        url = self._url(f"uploadType=multipart&ifGenerationMatch={generation}&name={quote(key, safe='')}")
+        path = self._upload_path(
+            f"uploadType=multipart&ifGenerationMatch={generation}&name={quote(key, safe='')}"
+        )
         digest = hashlib.md5(body, usedforsecurity=False).digest()
         about = {**self._about(datetime.now(UTC)), "md5Hash": _base64(digest)}
         boundary = secrets.token_hex(16)
@@ -152,7 +139,7 @@ class GcsUploads:
         sent = multipart(boundary, msgspec.json.encode(about), body)
 
         def attempt() -> CreatedObject:
-            answer = self._ask("POST", url, key, sent, headers)
+            answer = self._client.send(self._doing(key), "POST", path, sent, headers)
             if answer.status == 412:
                 creating = generation == "0"
                 raise self._translator.answered(
@@ -192,18 +179,17 @@ class GcsUploads:
         if error is None:
             return
         with suppress(StorageError):
-            bucket = quote(self._target.bucket, safe="")
             query = f"?generation={made.generation}" if made.generation else ""
-            self._ask("DELETE", f"{self._service}/storage/v1/b/{bucket}/o/{quote(key, safe='')}{query}", key)
+            self._client.send(self._doing(key), "DELETE", self._client.object_path(key) + query)
         raise error
 
     def _begin(self, key: str, about: Mapping[str, object], link: Client) -> _Session:
-        url = self._url(f"uploadType=resumable&name={quote(key, safe='')}")
+        path = self._upload_path(f"uploadType=resumable&name={quote(key, safe='')}")
         headers = {
             "Content-Type": "application/json",
             "X-Upload-Content-Type": "application/octet-stream",
         }
-        answer = self._ask("POST", url, key, msgspec.json.encode(about), headers, link)
+        answer = self._client.send(self._doing(key), "POST", path, msgspec.json.encode(about), headers, link)
         location = answer.headers.get("location", "")
         if answer.status not in (200, 201):
             raise self._translator.answered(answer.status, answer.text, "upload", key, answer.headers)
@@ -212,7 +198,7 @@ class GcsUploads:
         # The URL itself grants write access, so it is a secret. Its host is replaced by the configured one.
         address = urlsplit(location)
         self._translator.hide(address.query, *parse_qs(address.query).get("upload_id", []))
-        return _Session(key, f"{self._service}{address.path}?{address.query}", link)
+        return _Session(key, f"{address.path}?{address.query}", link)
 
     def _send(self, session: _Session, part: UploadPart) -> CreatedObject | None:
         """Send a part until the service has received all of it. Returns the object after the last part."""
@@ -243,8 +229,8 @@ class GcsUploads:
         return self._send_range(session, f"{extent}/{total}", body)
 
     def _send_range(self, session: _Session, extent: str, body: bytes = b"") -> HttpAnswer:
-        headers = {"Content-Range": f"bytes {extent}"}
-        return self._ask("PUT", session.url, session.key, body, headers, session.link)
+        headers = {"Content-Type": "application/octet-stream", "Content-Range": f"bytes {extent}"}
+        return self._client.send(self._doing(session.key), "PUT", session.path, body, headers, session.link)
 
     def _reached(self, answer: HttpAnswer, session: _Session, part: UploadPart) -> int:
         """The offset at which the upload continues. Raises StorageError if it cannot continue."""
@@ -273,25 +259,10 @@ class GcsUploads:
             raise StorageError(self._doing(key), why)
         return made
 
-    def _url(self, query: str) -> str:
-        bucket = quote(self._target.bucket, safe="")
+    def _upload_path(self, query: str) -> str:
         key = self._target.kms_key
         encrypted = f"&kmsKeyName={quote(key, safe='')}" if key else ""
-        return f"{self._service}/upload/storage/v1/b/{bucket}/o?{query}{encrypted}"
-
-    def _ask(
-        self,
-        method: str,
-        url: str,
-        key: str,
-        body: bytes | None = None,
-        headers: Mapping[str, str] | None = None,
-        link: Client | None = None,
-    ) -> HttpAnswer:
-        kind = {} if body is None else {"Content-Type": "application/octet-stream"}
-        sent = {"Authorization": f"Bearer {self._login.current().token}", **kind, **(headers or {})}
-        client, timeout = link or client_for(self._target, self._trust), self._target.request_timeout_seconds
-        return ask(client, self._doing(key), method, url, sent, body, timeout)
+        return f"/upload/storage/v1/b/{self._client.quoted_bucket}/o?{query}{encrypted}"
 
     def _doing(self, key: str) -> str:
         return self._translator.named("upload", key)
