@@ -1,7 +1,4 @@
-"""The port of a seal's key.
-
-The private keys that decrypt backups, as flows get them.
-"""
+"""The keys that flows decrypt backups with: `SealKey` for a cluster's seal, `Identity` for age."""
 
 from __future__ import annotations
 
@@ -13,10 +10,10 @@ from bao_backup.core.snapshot.seal_blob import SealBlob
 
 
 class SealKey(Protocol):
-    """Decrypts the blobs of one seal, with keys at hand or with a key service."""
+    """Decrypts the blobs of one seal, with local keys or with a key service."""
 
     def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
-        """The plain text of one value, from its blobs, one for each seal. None for a wrong key.
+        """Decrypt one value, given as one blob for each seal. Returns None for a wrong key.
 
         Raises KeyServiceError if a service does not respond or refuses the caller. Errors and logs never
         contain a key or a plain text.
@@ -30,9 +27,9 @@ class Identity:
 
     #: The file's name, for messages.
     name: str
-    #: Its keys that can be used, as objects of the age library.
+    #: The usable keys, as objects of the age library.
     keys: tuple[object, ...] = field(default=(), repr=False)
-    #: Why its other entries cannot, such as "line 4 is a post-quantum key, which is not supported".
+    #: Why other entries are unusable, such as "line 4 is a post-quantum key, which is not supported".
     problems: tuple[str, ...] = ()
-    #: What to do about them.
+    #: How to fix these problems.
     hint: str = ""

@@ -1,5 +1,5 @@
-"""Cryptography for opening backups: AES-GCM from a library, and the services that hold seal keys.
+"""Key files and cryptography: AES-GCM, unseal keys, key services, age keys and Ed25519 signing keys.
 
 Each library is loaded only when it is used, and a missing extra is an ExtraMissingError that says what to
-install. No key and no plain text is ever in an error or a log. Start with `aes_gcm`.
+install. No key and no plaintext is ever in an error or a log. Start with `aes_gcm`.
 """

@@ -1,4 +1,4 @@
-"""AES-GCM of the library `cryptography`."""
+"""AES-GCM from the `cryptography` library."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from bao_backup.core.errors.keys import ExtraMissingError
 
 
 def load_aes_gcm() -> AesGcm:
-    """The library's ciphers. Raises ExtraMissingError where it is not installed."""
+    """Import and return the library's AES-GCM. Raises ExtraMissingError if it is not installed."""
     try:
         from cryptography.exceptions import InvalidTag  # noqa: PLC0415
         from cryptography.hazmat.primitives.ciphers.aead import AESGCM  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""Ed25519 keys of the library `cryptography`: made, read from PEM, and used to sign and to verify.
+"""Generates and loads Ed25519 keys, and signs and verifies with them, using `cryptography`.
 
 A key's id is the beginning of the SHA-256 of its 32 public bytes. Only runs that use a key load the library.
 """
@@ -24,7 +24,7 @@ _EXPECTED_PUBLIC = "expected an Ed25519 public key in PEM format, as written by 
 
 
 class KeyPair(NamedTuple):
-    """A new key, both halves in PEM."""
+    """A generated key pair in PEM format."""
 
     private: bytes
     public: bytes
@@ -43,7 +43,7 @@ class Ed25519SigningKey:
 
 
 class Ed25519PublicKey:
-    """Verifies the signatures of one key, within the time in which it is trusted."""
+    """Verifies the signatures of one key, which is trusted for a validity period."""
 
     def __init__(
         self,
@@ -76,12 +76,12 @@ class Ed25519PublicKey:
         return True
 
     def is_valid_at(self, moment: datetime) -> bool:
-        begun = self._not_before is None or self._not_before <= moment
-        return begun and (self._not_after is None or moment <= self._not_after)
+        has_started = self._not_before is None or self._not_before <= moment
+        return has_started and (self._not_after is None or moment <= self._not_after)
 
 
 def generate_key() -> KeyPair:
-    """A new private key, and its public one."""
+    """Generate a key pair."""
     from cryptography.hazmat.primitives import serialization  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415
 
@@ -96,7 +96,7 @@ def generate_key() -> KeyPair:
 
 
 def read_signing_key(file: Path) -> Ed25519SigningKey:
-    """The private key in a file. Raises ConfigurationError, which never contains a part of the key."""
+    """Read a private key from a PEM file. Raises ConfigurationError, which never quotes the key."""
     from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415
     from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415
@@ -115,9 +115,9 @@ def read_signing_key(file: Path) -> Ed25519SigningKey:
 def read_public_key(
     text: str, name: str, not_before: datetime | None = None, not_after: datetime | None = None
 ) -> Ed25519PublicKey:
-    """A trusted key from its PEM text, or from the base64 between the lines of that.
+    """Parse a trusted key from PEM, or from the bare base64 body of a PEM block.
 
-    `name` says in errors where the text stands. Raises ConfigurationError.
+    `name` identifies the key in errors. Raises ConfigurationError.
     """
     from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import ed25519  # noqa: PLC0415

@@ -1,4 +1,4 @@
-"""Reads the private keys that decrypt backups: files of `age-keygen`, and SSH keys in each form."""
+"""Reads the private keys that decrypt backups: `age-keygen` files, and SSH keys in several formats."""
 
 from __future__ import annotations
 
@@ -19,34 +19,34 @@ _USE_AGE = "use download --unverified, and decrypt that file with age itself: ag
 _UNLOCK_AGE = "decrypt the key file into a pipe with age: --identity <(age --decrypt FILE)"
 _UNLOCK_SSH = f"remove the passphrase from a copy with ssh-keygen -p -N '' -f COPY; or {_USE_AGE}"
 _FROM_PUTTY = "convert the key: puttygen FILE -O private-openssh -o NEW"
-#: A block of PEM, also one that is cut off, or else a line that is no comment.
+#: A PEM block, even a truncated one, or else a line that is not a comment.
 _ENTRY = re.compile(
     r"^-----BEGIN (?P<label>[A-Z0-9 ]+)-----(?s:(?P<body>.*?))(?:-----END (?P=label)-----|(?=-----BEGIN )|\Z)"
     r"|^[^#\n].*",
     re.MULTILINE,
 )
-#: The problems that an error names. A wrong file has one in each line.
+#: How many problems an error lists. A wrong file has one in every line.
 _MAX_PROBLEMS = 3
 
 
 class _Unusable(NamedTuple):
-    """An entry that gives no key."""
+    """An entry of an identity file that is not a usable key."""
 
     what: str
     hint: str = _FORMS
 
 
 def read_identities(paths: Sequence[Path]) -> tuple[Identity, ...]:
-    """The identities in these files, and in the files of Secrets' folders. No error holds any of their text.
+    """Read the identities in these files and Secret folders. Errors never quote their content.
 
-    Entries that cannot be used are passed over, and named in `Identity.problems`. Raises ConfigurationError
-    for a file that cannot be read, and IdentityError if no key at all can be used.
+    Unusable entries are skipped, and listed in `Identity.problems`. Raises ConfigurationError for a file that
+    cannot be read, and IdentityError if there is no usable key at all.
     """
     identities = []
     for number, path in enumerate(paths, 1):
-        which = f"identity {number} of {len(paths)} from" if len(paths) > 1 else "the identity"
+        label = f"identity {number} of {len(paths)} from" if len(paths) > 1 else "the identity"
         for file in _files_of(path):
-            text = read_text(file, f"read {which} {file}", hint="check --identity, or the Secret")
+            text = read_text(file, f"read {label} {file}", hint="check --identity, or the Secret")
             identities.append(_parse(str(file), text))
     if not any(identity.keys for identity in identities):
         first = identities[0]
@@ -66,10 +66,11 @@ def _files_of(path: Path) -> list[Path]:
 def _parse(name: str, text: str) -> Identity:
     # A key that was pasted into YAML or a mail is indented.
     text = "\n".join(line.strip() for line in text.split("\n"))
-    keys, unusable = [], []
-    for place, entry in _entries(text):
+    keys = []
+    unusable = []
+    for location, entry in _entries(text):
         if isinstance(entry, _Unusable):
-            unusable.append((f"{place} is {entry.what}", entry.hint))
+            unusable.append((f"{location} is {entry.what}", entry.hint))
         else:
             keys.append(entry)
     if not keys and not unusable:
@@ -80,21 +81,24 @@ def _parse(name: str, text: str) -> Identity:
 
 
 def _entries(text: str) -> Iterator[tuple[str, object]]:
-    """Yield the place of each entry, and its key or an `_Unusable`."""
+    """Yield the location of each entry, and its key or an `_UnusableEntry`."""
     if text.lstrip().startswith("age-encryption.org/"):
         yield "the file", _parse_pem("AGE ENCRYPTED FILE", "")
         return
     if text.lstrip().startswith("PuTTY-User-Key-File-"):
         yield "the file", _Unusable("a PuTTY key, which is not supported", _FROM_PUTTY)
         return
-    line, position = 1, 0
+    line = 1
+    position = 0
     for entry in _ENTRY.finditer(text):
-        line, position = line + text.count("\n", position, entry.start()), entry.start()
+        line += text.count("\n", position, entry.start())
+        position = entry.start()
         label = entry["label"]
         yield f"line {line}", _parse_pem(label, entry["body"]) if label else _parse_line(entry[0])
 
 
 def _parse_line(line: str) -> object:
+    """Parse a line into an age identity, or return an `_UnusableEntry`."""
     if line.startswith("AGE-PLUGIN-"):
         return _Unusable("a key for an age plugin, which is not supported", _USE_AGE)
     if line.startswith("AGE-SECRET-KEY-PQ-"):
@@ -112,6 +116,7 @@ def _parse_line(line: str) -> object:
 
 
 def _parse_pem(label: str, body: str) -> object:
+    """Parse a PEM block into an SSH identity, or return an `_UnusableEntry`."""
     if label == "AGE ENCRYPTED FILE":
         return _Unusable("encrypted with a passphrase, which is not supported", _UNLOCK_AGE)
     if not label.endswith("PRIVATE KEY"):
@@ -123,7 +128,10 @@ def _parse_pem(label: str, body: str) -> object:
 
 
 def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
-    """The key in OpenSSH's format, PKCS #1 or PKCS #8. age reads all three, and the library does not."""
+    """Parse a key in OpenSSH, PKCS #1 or PKCS #8 format, or return an `_UnusableEntry`.
+
+    age reads all three, but pyrage does not, so the PKCS formats are converted first.
+    """
     locked = _Unusable("an SSH key with a passphrase, which is not supported", _UNLOCK_SSH)
     unusable = _Unusable("not an SSH key that age can use: it is incomplete or of an unsupported type")
     if not is_openssh:
@@ -133,7 +141,7 @@ def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
 
         try:
             key = serialization.load_pem_private_key(pem, password=None)
-        except TypeError:  # its error for a missing password
+        except TypeError:  # raised for a missing password
             return locked
         except (ValueError, UnsupportedAlgorithm):
             return unusable
@@ -149,13 +157,13 @@ def _parse_ssh_key(pem: bytes, *, is_openssh: bool) -> object:
 
 
 def _with_lines_of_openssh(pem: bytes) -> bytes:
-    """The block with 70 characters in each line, as the library demands."""
+    """Rewrap a PEM body to 70 characters per line, as pyrage requires."""
     first, *lines, last = pem.splitlines()
     return b"\n".join([first, *re.findall(rb".{1,70}", b"".join(lines)), last, b""])
 
 
 def _is_encrypted(pem: bytes) -> bool:
-    """Whether a key in OpenSSH's format names a cipher. The library does not know all of them."""
+    """Whether an OpenSSH key names a cipher. pyrage does not recognise all ciphers."""
     body = b"".join(pem.splitlines()[1:])
     # In base64: "openssh-key-v1", and then the cipher "none".
     return body.startswith(b"b3BlbnNzaC1rZXktdjEA") and not body[20:].startswith(b"AAAABG5vbmU")

@@ -1,7 +1,7 @@
-"""Key services of clouds: each decrypts the data key in a seal's blob, by its vendor's library.
+"""Cloud key services: each decrypts the data key in a seal blob, using its vendor's library.
 
-Credentials are the vendor's usual ones, from the environment. The key is the one that a person names, never
-the one that the blob names: otherwise an archive that somebody sealed with a key of their own would count as
+Credentials are the vendor's usual ones, from the environment. The key is the one that the user names, never
+the one that the blob names: otherwise an archive that an attacker sealed with their own key would count as
 genuine.
 """
 
@@ -24,22 +24,23 @@ from bao_backup.core.errors.keys import ExtraMissingError, KeyServiceError
 from bao_backup.core.snapshot.seal_blob import SealBlob
 from bao_backup.net.proxy import proxy_for
 
-#: What AWS answers when the data key is not encrypted with a key that it finds.
+#: AWS's error codes for a data key that was not encrypted with the given key.
 _WRONG_KEY = {"InvalidCiphertextException", "IncorrectKeyException"}
 _ARN = re.compile(r"arn:[\w-]+:kms:([\w-]+):")
 #: An Azure key, with or without its version.
 _AZURE_KEY = re.compile(r"(https://[\w.-]+(?::\d+)?/keys/[\w-]+)(?:/\w*)?", re.ASCII)
 _AZURE_VERSION = re.compile(r"\w+", re.ASCII)
 _BASE64_URL = re.compile(rb"[\w-]+")
-#: What Azure answers when the key does not decrypt the data key, and when it has no such version.
+#: Azure's HTTP statuses for a key that does not decrypt the data key, and for an unknown key version.
 _AZURE_WRONG_KEY = {400, 404}
 #: Timeouts to connect and to respond, in seconds. The library's defaults are five minutes each.
 _AZURE_LIMITS = {"connection_timeout": 10, "read_timeout": 30, "retry_total": 2}
 
 
 def open_aws(key_id: str, endpoint: str) -> Unwrap:
-    """AWS KMS, by boto3. The region is that of the key's ARN, else that of the environment."""
-    boto3, errors = _load("boto3", "aws"), _load("botocore.exceptions", "aws")
+    """Return an `Unwrap` for an AWS KMS key. The region comes from its ARN, else from the environment."""
+    boto3 = _load("boto3", "aws")
+    errors = _load("botocore.exceptions", "aws")
 
     def unwrap(blob: SealBlob) -> bytes | None:
         doing = f"decrypt with the AWS KMS key {key_id}"
@@ -47,10 +48,10 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
         # boto3 reads only AWS_DEFAULT_REGION. AWS's other tools prefer this variable.
         region = arn[1] if arn else os.environ.get("AWS_REGION", "").strip() or None
         try:
-            create = partial(boto3.client, "kms", region_name=region, endpoint_url=endpoint or None)
-            proxy = proxy_for(create().meta.endpoint_url)
+            create_client = partial(boto3.client, "kms", region_name=region, endpoint_url=endpoint or None)
+            proxy = proxy_for(create_client().meta.endpoint_url)
             proxies = dict.fromkeys(("http", "https"), proxy.url) if proxy else {}
-            client = create(config=_load("botocore.config", "aws").Config(proxies=proxies))
+            client = create_client(config=_load("botocore.config", "aws").Config(proxies=proxies))
             key: bytes = client.decrypt(KeyId=key_id, CiphertextBlob=blob.wrapped_key)["Plaintext"]
         except errors.ClientError as error:
             code = str(error.response.get("Error", {}).get("Code", ""))
@@ -61,7 +62,7 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
             raise KeyServiceError(
                 doing, "the key's region is unknown", hint="set AWS_REGION, or specify the key by its ARN"
             ) from None
-        except (errors.BotoCoreError, OSError) as error:  # the text of OSError has a variable's value
+        except (errors.BotoCoreError, OSError) as error:  # an OSError's text may quote a variable's value
             raise KeyServiceError(
                 doing, f"the request to the key service failed ({type(error).__name__})"
             ) from None
@@ -71,9 +72,10 @@ def open_aws(key_id: str, endpoint: str) -> Unwrap:
 
 
 def open_google(key_id: str, endpoint: str) -> Unwrap:
-    """Google Cloud KMS, by google-cloud-kms."""
-    kms, errors = _load("google.cloud.kms", "gcp"), _load("google.api_core.exceptions", "gcp")
-    auth = _load("google.auth.exceptions", "gcp")
+    """Return an `Unwrap` for a Google Cloud KMS key, using google-cloud-kms."""
+    kms = _load("google.cloud.kms", "gcp")
+    errors = _load("google.api_core.exceptions", "gcp")
+    auth_errors = _load("google.auth.exceptions", "gcp")
 
     def unwrap(blob: SealBlob) -> bytes | None:
         # The service finds the version by itself.
@@ -85,13 +87,13 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
                 client = kms.KeyManagementServiceClient(transport="rest", client_options=options)
                 key: bytes = client.decrypt(request={"name": name, "ciphertext": blob.wrapped_key}).plaintext
         except errors.BadRequest as error:
-            # The REST transport has one type for both statuses.
+            # The REST transport raises BadRequest both for a wrong key and for an unusable key version.
             if _google_status(error.response) != "FAILED_PRECONDITION":
                 return None
             why = "the key version is disabled, destroyed or unavailable (FAILED_PRECONDITION)"
             hint = "find the version with gcloud kms keys versions list, and enable or restore it"
             raise KeyServiceError(doing, why, hint=hint) from None
-        except (errors.GoogleAPIError, auth.GoogleAuthError, OSError) as error:
+        except (errors.GoogleAPIError, auth_errors.GoogleAuthError, OSError) as error:
             raise KeyServiceError(doing, f"the decrypt request failed ({type(error).__name__})") from None
         return key
 
@@ -99,7 +101,7 @@ def open_google(key_id: str, endpoint: str) -> Unwrap:
 
 
 def _google_status(response: Any) -> str:
-    """The status in an error of Google's API. Empty if there is none."""
+    """Return the status name in an error response of Google's API, or "" if there is none."""
     try:
         return str(response.json()["error"]["status"])
     except (AttributeError, LookupError, TypeError, ValueError):
@@ -107,31 +109,32 @@ def _google_status(response: Any) -> str:
 
 
 def open_azure(key_id: str, endpoint: str) -> Unwrap:
-    """Azure Key Vault and Managed HSM, by azure-keyvault-keys. The key is a URL, which has the address."""
+    """Return an `Unwrap` for a key in Azure Key Vault or Managed HSM. `key_id` is the key's URL."""
     doing = "open the backup's seal with Azure Key Vault"
-    named = _AZURE_KEY.fullmatch(key_id)
-    if named is None:
+    match = _AZURE_KEY.fullmatch(key_id)
+    if match is None:
         hint = "use the form https://VAULT.vault.azure.net/keys/KEY"
         raise ConfigurationError(doing, "--kms is not a key URL", hint=hint)
     if endpoint:
         why = "--kms-endpoint does not apply to Azure: the key URL contains the address"
         raise ConfigurationError(doing, why, hint="remove --kms-endpoint")
-    crypto, identity = _load("azure.keyvault.keys.crypto", "azure"), _load("azure.identity", "azure")
+    crypto = _load("azure.keyvault.keys.crypto", "azure")
+    identity = _load("azure.identity", "azure")
     errors = _load("azure.core.exceptions", "azure")
-    # Without a handler its warnings would go to standard error, beside the one line that says what failed.
+    # Without a handler, the library's warnings would clutter standard error.
     logging.getLogger("azure").addHandler(logging.NullHandler())
-    doing = f"decrypt with the Azure key {named[1]}"
+    doing = f"decrypt with the Azure key {match[1]}"
 
     def unwrap(blob: SealBlob) -> bytes | None:
         # Only the key's version is taken from the blob: everything else could select another key.
         if not _AZURE_VERSION.fullmatch(blob.key_id):
             return None
-        version = f"{named[1]}/{blob.key_id}"
+        version_url = f"{match[1]}/{blob.key_id}"
         try:
             with (
                 _guarded(),
                 identity.DefaultAzureCredential() as credential,
-                crypto.CryptographyClient(version, credential, **_AZURE_LIMITS) as client,
+                crypto.CryptographyClient(version_url, credential, **_AZURE_LIMITS) as client,
             ):
                 key: bytes = client.unwrap_key("RSA-OAEP-256", _decode_azure_key(blob.wrapped_key)).key
         except errors.ClientAuthenticationError:
@@ -152,7 +155,7 @@ def open_azure(key_id: str, endpoint: str) -> Unwrap:
 
 
 def _decode_azure_key(stored: bytes) -> bytes:
-    """The encrypted data key as bytes. Older servers stored it as base64url text."""
+    """Return the encrypted data key as bytes. Older servers stored it as base64url text."""
     if not _BASE64_URL.fullmatch(stored):
         return stored
     return urlsafe_b64decode(stored + b"=" * (-len(stored) % 4))

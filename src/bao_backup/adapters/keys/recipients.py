@@ -1,4 +1,4 @@
-"""Encrypts texts to people: to age recipients by the library `pyrage`, to PGP keys by the program `gpg`."""
+"""Encrypts new unseal keys to their holders: with `pyrage` for age recipients, with `gpg` for PGP keys."""
 
 from __future__ import annotations
 
@@ -20,25 +20,31 @@ _DOING = "encrypt the new unseal keys"
 
 
 def check_recipient(recipient: str) -> None:
-    """Encrypt a test text for the recipient. Raises ConfigurationError."""
+    """Validate a recipient by encrypting a test message to it. Raises ConfigurationError."""
     encrypt_to(recipient, "test")
 
 
 def encrypt_each(texts: Sequence[str], recipients: Sequence[str]) -> list[str]:
-    """Each text for the recipient at its place, in base64: `base64 -d | age -d`, or `| gpg -d`, opens it."""
+    """Encrypt each text to the recipient at the same position, and return the results in base64.
+
+    `base64 -d | age -d`, or `base64 -d | gpg -d`, decrypts them.
+    """
     return [encrypt_to(recipient, text) for text, recipient in zip(texts, recipients, strict=True)]
 
 
 def encrypt_to(recipient: str, text: str) -> str:
-    """The text for an age or SSH public key, or for the PGP key in the file of that name."""
+    """Encrypt a text to an age or SSH public key, or to the PGP key in the named file. Returns base64."""
     is_key = recipient.startswith(_KEY_PREFIXES) and not os.path.isfile(recipient)
-    return b64encode((_encrypt_by_age if is_key else _encrypt_by_pgp)(recipient, text.encode())).decode()
+    encrypt = _encrypt_by_age if is_key else _encrypt_by_pgp
+    return b64encode(encrypt(recipient, text.encode())).decode()
 
 
 def _encrypt_by_age(recipient: str, text: bytes) -> bytes:
-    key, *more = read_recipients([recipient], "--recipient")
-    if more:
-        raise ConfigurationError(_DOING, f"one --recipient contains {1 + len(more)} keys", hint=_ONE_EACH)
+    key, *extra_keys = read_recipients([recipient], "--recipient")
+    if extra_keys:
+        raise ConfigurationError(
+            _DOING, f"one --recipient contains {1 + len(extra_keys)} keys", hint=_ONE_EACH
+        )
     encrypted: bytes = pyrage.encrypt(text, [parse_recipient(key)])
     return encrypted
 
@@ -49,14 +55,15 @@ def _encrypt_by_pgp(recipient: str, text: bytes) -> bytes:
         hint = "pass a file with a PGP public key, or an age or SSH public key"
         raise ConfigurationError(_DOING, f"the file {shown_name(recipient)} does not exist", hint=hint)
     with tempfile.TemporaryDirectory() as home:
-        listed = _gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout
-        done = _gpg(home, "--trust-model", "always", "--recipient-file", recipient, "--encrypt", text=text)
-    if done.returncode != 0:
+        key_listing = _gpg(home, "--with-colons", "--show-keys", "--", recipient).stdout
+        result = _gpg(home, "--trust-model", "always", "--recipient-file", recipient, "--encrypt", text=text)
+    if result.returncode != 0:
         raise ConfigurationError(_DOING, f"gpg rejected the key in {shown_name(recipient)}")
-    # gpg takes the first key of a file, and drops the others without a word.
-    if (count := sum(line.startswith(b"pub:") for line in listed.splitlines())) > 1:
+    # gpg uses the first key of a file, and silently ignores the others.
+    count = sum(line.startswith(b"pub:") for line in key_listing.splitlines())
+    if count > 1:
         raise ConfigurationError(_DOING, f"{shown_name(recipient)} contains {count} keys", hint=_ONE_EACH)
-    return done.stdout
+    return result.stdout
 
 
 def _gpg(home: str, *arguments: str, text: bytes = b"") -> subprocess.CompletedProcess[bytes]:

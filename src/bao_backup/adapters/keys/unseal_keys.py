@@ -1,4 +1,4 @@
-"""Reads unseal keys, also from YAML, for which the core has no parser."""
+"""Parses files with unseal keys: `core.barrier.key_files`, plus the YAML parser that the core lacks."""
 
 from __future__ import annotations
 
@@ -10,9 +10,9 @@ from bao_backup.user_input import load_yaml
 
 
 def read_shares(source: bytes | Mapping[str, bytes], *, recovery: bool = False) -> tuple[bytes, ...]:
-    """The shares in a file, or in the files of a folder, in their order. Raises KeysUnusableError.
+    """Return the shares in a file, or in the files of a folder, in order. Raises KeysUnusableError.
 
-    With `recovery`, recovery keys count where there are no unseal keys.
+    With `allow_recovery`, recovery keys are returned if there are no unseal keys.
     """
     shares = []
     for share in find_shares(source, _load_yaml, recovery=recovery):
@@ -23,7 +23,7 @@ def read_shares(source: bytes | Mapping[str, bytes], *, recovery: bool = False) 
 
 
 def list_shares(source: bytes | Mapping[str, bytes]) -> list[bytes | KeysUnusableError]:
-    """As `read_shares`, with its error in the place of each malformed share."""
+    """Like `read_shares`, but return the error of each malformed share in its position."""
     return find_shares(source, _load_yaml)
 
 
@@ -34,6 +34,6 @@ def _load_yaml(text: str) -> list[object]:
         return load_yaml(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader))
     except yaml.YAMLError as error:
         mark = getattr(error, "problem_mark", None)
-        # libyaml ends the last line itself.
-        where = f"line {min(mark.line, text.count(chr(10))) + 1}" if mark else "a control character"
-        raise ValueError(where) from None  # the cause quotes a line
+        # libyaml appends a newline, so it may report a line past the end.
+        location = f"line {min(mark.line, text.count(chr(10))) + 1}" if mark else "a control character"
+        raise ValueError(location) from None  # the cause quotes a line

@@ -11,27 +11,27 @@ KEY_SIZE = 32
 
 
 class Cipher(Protocol):
-    """AES-GCM with one key. The tag stands at the end of the cipher text."""
+    """AES-GCM with one key. The tag is appended to the ciphertext."""
 
     def decrypt(self, nonce: bytes, data: bytes, associated_data: bytes | None, /) -> bytes:
-        """The plain text. Raises `AesGcm.refusal` if the tag does not match."""
+        """Return the plaintext. Raises `AesGcm.tag_error` if the tag does not match."""
         ...
 
     def encrypt(self, nonce: bytes, data: bytes, associated_data: bytes | None, /) -> bytes:
-        """The cipher text with its tag."""
+        """Return the ciphertext with its tag."""
         ...
 
 
 class AesGcm(NamedTuple):
-    """A library that has AES-GCM."""
+    """A library's implementation of AES-GCM."""
 
-    #: Makes the cipher of a key of 16, 24 or 32 bytes.
+    #: Creates the cipher for a key of 16, 24 or 32 bytes.
     cipher: Callable[[bytes], Cipher]
-    #: The exception of its ciphers if the tag does not match.
+    #: The exception that its ciphers raise if the tag does not match.
     refusal: type[Exception]
 
     def decrypt(self, key: bytes, sealed: bytes, associated_data: bytes | None = None) -> bytes | None:
-        """The plain text of nonce, cipher text and tag. None for a wrong key."""
+        """Decrypt `sealed`, which is nonce, ciphertext and tag. Returns None for a wrong key."""
         if len(sealed) < NONCE_SIZE + TAG_SIZE or len(key) != KEY_SIZE:
             return None
         try:
@@ -40,5 +40,5 @@ class AesGcm(NamedTuple):
             return None
 
     def encrypt(self, key: bytes, nonce: bytes, text: bytes, associated_data: bytes | None = None) -> bytes:
-        """Nonce, cipher text and tag. Never use a nonce twice."""
+        """Encrypt, and return nonce, ciphertext and tag. Never reuse a nonce."""
         return nonce + self.cipher(key).encrypt(nonce, text, associated_data)

@@ -1,6 +1,7 @@
-"""Decodes single keys in hex or base64. `key_files` finds them in files.
+"""Decodes single keys from hex or base64, and diagnoses those that cannot be decoded.
 
-Recognises keys that are still encrypted or encoded twice, and names the command that unwraps them.
+For a key that is still encrypted or is encoded twice, the hint names the command that unwraps it. `key_files`
+finds the keys in files.
 """
 
 from __future__ import annotations
@@ -17,9 +18,9 @@ _HEX = re.compile(r"(?:[0-9a-fA-F]{2})+")
 _HEX_DIGITS = re.compile(r"[0-9a-f]+|[0-9A-F]+")
 _BASE64 = re.compile(r"[A-Za-z0-9+/]+")
 _RUN = re.compile(r"[A-Z]?[a-z]+|[A-Z]+(?![a-z])|[0-9]+")
-#: Names have runs of at least so many characters, on average.
+#: In names, runs of letters or digits are at least this long on average.
 _LETTERS_IN_WORDS = 3.3
-#: Below this length, nothing tells a part of a key from a name.
+#: Below this length, a key fragment cannot be distinguished from a name.
 _SHORTEST_PART = 12
 _SHARE_SIZES = (KEY_SIZE, KEY_SIZE + 1)
 
@@ -30,8 +31,9 @@ _PGP = re.compile(
     re.DOTALL,
 )
 _AGE = b"age-encryption.org/"
-_BY_PGP, _BY_AGE = "is still PGP-encrypted", "is still encrypted with age"
-#: What an encrypted file contains -> its state, and the command that decrypts it.
+_BY_PGP = "is still PGP-encrypted"
+_BY_AGE = "is still encrypted with age"
+#: The header of an encrypted file -> the problem's description, and the command that decrypts it.
 _SIGNS = {
     b"-----BEGIN PGP MESSAGE-----": (_BY_PGP, "gpg -dq FILE"),
     b"-----BEGIN AGE ENCRYPTED FILE-----": (_BY_AGE, "age -d -i IDENTITY FILE"),
@@ -40,7 +42,7 @@ _SIGNS = {
 
 
 def decode_key_text(text: str) -> bytes | None:
-    """The bytes of one key or share in hex or base64. None for another format or size."""
+    """Decode one key or share from hex or base64. Returns None for another format or size."""
     text = text.strip()
     for size in _SHARE_SIZES:
         if len(text) == 2 * size and _HEX.fullmatch(text):
@@ -53,20 +55,22 @@ def decode_key_text(text: str) -> bytes | None:
 
 
 def resembles_key(word: str) -> bool:
-    """Whether a word may be a damaged key or a part of one, and is no title or name.
+    """Whether a word looks like a damaged key or a key fragment, rather than a title or a name.
 
-    Random text changes between capitals, small letters and digits at every second character; words do not.
+    Random text switches between upper case, lower case and digits about every second character; words do not.
     """
     word = word.rstrip("=")
     if len(word) < _SHORTEST_PART or not _BASE64.fullmatch(word):
         return False
     if _HEX_DIGITS.fullmatch(word):
         return True
-    return len(word) / len(_RUN.findall(word) or word) < (_LETTERS_IN_WORDS if len(word) < 40 else 4)
+    mean_run_length = len(word) / len(_RUN.findall(word) or word)
+    threshold = _LETTERS_IN_WORDS if len(word) < 40 else 4
+    return mean_run_length < threshold
 
 
 def read_static_key(raw: bytes) -> bytes:
-    """The key of a static seal: 32 bytes as they are, in hex or in base64. Raises KeysUnusableError."""
+    """Parse the key of a static seal: 32 bytes, raw, in hex or in base64. Raises KeysUnusableError."""
     if len(raw) == KEY_SIZE:
         return raw
     key = decode_key_text(decode_text(raw, "replace"))
@@ -76,7 +80,7 @@ def read_static_key(raw: bytes) -> bytes:
 
 
 class Wrapping(NamedTuple):
-    """What still hides a key."""
+    """Why a text cannot be used as a key, and how to fix that."""
 
     #: "is still PGP-encrypted"
     state: str
@@ -84,36 +88,39 @@ class Wrapping(NamedTuple):
 
 
 def wrapping_of_file(raw: bytes) -> Wrapping | None:
-    """The encryption of a whole file. None if it has none that is known."""
+    """Return the problem if the whole file is encrypted in a known format, otherwise None."""
     text = decode_text(raw, "replace").encode().lstrip()
     if b"ENC[AES256_GCM," in text:
-        found = ("is still encrypted with SOPS", "sops -d FILE")
+        description = "is still encrypted with SOPS"
+        command = "sops -d FILE"
     elif _PGP.match(raw):
-        found = (_BY_PGP, "gpg -dq FILE")
+        description = _BY_PGP
+        command = "gpg -dq FILE"
     elif raw.startswith(_AGE):
-        found = (_BY_AGE, "age -d -i IDENTITY FILE")
-    elif sign := next((sign for sign in _SIGNS if text.startswith(sign)), None):
-        found = _SIGNS[sign]
+        description = _BY_AGE
+        command = "age -d -i IDENTITY FILE"
+    elif header := next(filter(text.startswith, _SIGNS), None):
+        description, command = _SIGNS[header]
     else:
         return None
-    return Wrapping(found[0], f"decrypt it into a pipe: {found[1]} | bao-backup ... --unseal-keys -")
+    return Wrapping(description, f"decrypt it into a pipe: {command} | bao-backup ... --unseal-keys -")
 
 
 def wrapping_of_word(word: str) -> Wrapping | None:
-    """What hides the key in a text of hex or base64. None if it hides no key."""
+    """Return the problem if a hex or base64 word holds an encrypted or encoded key, otherwise None."""
     for command, decode in (("xxd -r -p", bytes.fromhex), ("base64 -d", b64decode)):
         try:
-            inner = decode(word)
+            decoded = decode(word)
         except ValueError:
             continue
-        if _PGP.match(inner):
+        if _PGP.match(decoded):
             return Wrapping(_BY_PGP, f"ask its holder to decrypt it: {command} < FILE | gpg -dq; echo")
-        if inner.startswith(_AGE):
+        if decoded.startswith(_AGE):
             return Wrapping(
                 _BY_AGE, f"ask its holder to decrypt it: {command} < FILE | age -d -i IDENTITY; echo"
             )
-        words = re.findall(r"[A-Za-z0-9+/]{43,}=?", decode_text(inner, "replace"))
-        if any(decode_key_text(each) for each in words):
+        candidates = re.findall(r"[A-Za-z0-9+/]{43,}=?", decode_text(decoded, "replace"))
+        if any(decode_key_text(candidate) for candidate in candidates):
             hint = f"decode it once: {command} < FILE; echo. A complete Kubernetes Secret needs no decoding"
             return Wrapping("is encoded twice", hint)
     return None

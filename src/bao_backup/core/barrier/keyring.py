@@ -20,7 +20,8 @@ KEYRING_PATH = b"core/keyring"
 #: Term and version, before the nonce.
 HEAD_SIZE = 5
 TERM_SIZE = 4
-_WITHOUT_PATH, _WITH_PATH = b"\1", b"\2"
+_WITHOUT_PATH = b"\1"
+_WITH_PATH = b"\2"
 
 
 class _Key(msgspec.Struct, rename="pascal"):
@@ -31,7 +32,7 @@ class _Key(msgspec.Struct, rename="pascal"):
 
 
 class _Keyring(msgspec.Struct, rename="pascal"):
-    """`core/keyring` as plain text."""
+    """The decrypted `core/keyring`."""
 
     master_key: str
     keys: list[_Key]
@@ -41,7 +42,7 @@ class Keyring:
     """Decrypts the values of one barrier. Printing it shows no key."""
 
     def __init__(self, keys: dict[int, bytes], aes: AesGcm, prefix: bytes = b"") -> None:
-        """`keys`: term -> key. `prefix`: the folder of its namespace; empty for the root's."""
+        """Create a keyring from `keys` by term. `prefix` is its namespace's folder, empty for the root."""
         self.prefix = prefix
         self.aes = aes
         ciphers = {term.to_bytes(TERM_SIZE, "big"): aes.cipher(key) for term, key in keys.items()}
@@ -51,82 +52,83 @@ class Keyring:
         self._refusals = (aes.refusal, ValueError)  # ValueError: the value is shorter than a nonce
 
     def decrypt(self, path: bytes, value: bytes) -> bytes | None:
-        """The plain value of the record at `path`. None if none of the keys decrypts it."""
+        """Decrypt the value of the record at `path`. Returns None if none of the keys decrypts it."""
         cipher: Cipher | None = self._with_path.get(value[:HEAD_SIZE])
-        associated: bytes | None = path
+        associated_data: bytes | None = path
         if cipher is None:
-            cipher, associated = self._without_path.get(value[:HEAD_SIZE]), None
+            cipher = self._without_path.get(value[:HEAD_SIZE])
+            associated_data = None
             if cipher is None:
                 return None
         try:
             return cipher.decrypt(
-                value[HEAD_SIZE : HEAD_SIZE + NONCE_SIZE], value[HEAD_SIZE + NONCE_SIZE :], associated
+                value[HEAD_SIZE : HEAD_SIZE + NONCE_SIZE], value[HEAD_SIZE + NONCE_SIZE :], associated_data
             )
         except self._refusals:
             return None
 
     def encrypt(self, path: bytes, nonce: bytes, text: bytes) -> bytes:
-        """The value to store at `path`, with the newest key. Never use a nonce twice."""
-        head = self._newest + _WITH_PATH
-        return head + nonce + self._with_path[head].encrypt(nonce, text, path)
+        """Encrypt a value for `path` with the newest key. Never reuse a nonce."""
+        header = self._newest + _WITH_PATH
+        return header + nonce + self._with_path[header].encrypt(nonce, text, path)
 
 
 class Keyrings:
     """All open keyrings of a snapshot: the root namespace's, and those of sealable namespaces."""
 
     def __init__(self, keyrings: Sequence[Keyring]) -> None:
-        """`keyrings`: the root namespace's first."""
+        """Combine `keyrings`, of which the first must be the root namespace's."""
         self._keyrings = tuple(keyrings)
         self.root = self._keyrings[0]
         self.aes = self.root.aes
-        #: The keyring of the last record. It is tried first, since records of a namespace are neighbours.
+        #: The keyring of the last record. It is tried first, since records of a namespace are adjacent.
         self.current = self._keyrings[0]
         self.prefixes = frozenset(keyring.prefix for keyring in self._keyrings)
 
     def decrypt(self, path: bytes, value: bytes) -> bytes | None:
-        """The plain value, from the first keyring that decrypts it. None if none does."""
-        text = self.current.decrypt(path, value)
-        if text is not None:
-            return text
+        """Decrypt a value with the first keyring that fits. Returns None if none does."""
+        plaintext = self.current.decrypt(path, value)
+        if plaintext is not None:
+            return plaintext
         value = unwrap(value)
         for keyring in self._keyrings:
-            text = keyring.decrypt(path, value)
-            if text is not None:
+            plaintext = keyring.decrypt(path, value)
+            if plaintext is not None:
                 self.current = keyring
-                return text
+                return plaintext
         return None
 
 
 def read_root_key(unsealed: bytes) -> bytes | None:
-    """The root key from the seal's decrypted data: a JSON list with one base64 text. None for other data."""
+    """Parse the root key from the decrypted seal blob, a JSON list of one base64 string. None if invalid."""
     try:
-        (text,) = msgspec.json.decode(unsealed, type=list[str])
+        (encoded,) = msgspec.json.decode(unsealed, type=list[str])
     except (ValueError, RecursionError):
         return None
-    return _decode_key(text)
+    return _decode_key(encoded)
 
 
 def decrypt_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> bytes | None:
-    """The plain text of the keyring of the namespace at `prefix`. None if its authentication fails."""
+    """Decrypt the stored keyring of the namespace at `prefix`. Returns None if authentication fails."""
     value = unwrap(value)
-    associated = prefix + KEYRING_PATH if value[TERM_SIZE:HEAD_SIZE] == _WITH_PATH else None
-    return aes.decrypt(root_key, value[HEAD_SIZE:], associated)
+    associated_data = prefix + KEYRING_PATH if value[TERM_SIZE:HEAD_SIZE] == _WITH_PATH else None
+    return aes.decrypt(root_key, value[HEAD_SIZE:], associated_data)
 
 
 def open_keyring(value: bytes, root_key: bytes, aes: AesGcm, prefix: bytes = b"") -> Keyring | None:
-    """The keyring of the namespace at `prefix`. None if it cannot be decrypted, or has an unknown format."""
-    text = decrypt_keyring(value, root_key, aes, prefix)
-    if text is None:
+    """Decrypt and parse the keyring of the namespace at `prefix`. Returns None if either step fails."""
+    plaintext = decrypt_keyring(value, root_key, aes, prefix)
+    if plaintext is None:
         return None
     try:
-        found = msgspec.json.decode(text, type=_Keyring)
+        stored = msgspec.json.decode(plaintext, type=_Keyring)
     except (ValueError, RecursionError):
         return None
-    keys = {key.term: _decode_key(key.value) for key in found.keys if 0 <= key.term < 1 << 32}
-    whole = {term: key for term, key in keys.items() if key is not None}
-    if not whole or len(whole) != len(found.keys) or _decode_key(found.master_key) != root_key:
+    keys = {key.term: _decode_key(key.value) for key in stored.keys if 0 <= key.term < 1 << 32}
+    valid_keys = {term: key for term, key in keys.items() if key is not None}
+    if not valid_keys or len(valid_keys) != len(stored.keys) or _decode_key(stored.master_key) != root_key:
         return None
-    return Keyring(whole, aes, prefix)
+    return Keyring(valid_keys, aes, prefix)
 
 
 def _decode_key(text: str) -> bytes | None:

@@ -34,7 +34,7 @@ POLICIES = "sys/policies/acl/"
 
 
 class Mount(Value, frozen=True, kw_only=True):
-    """A secret engine, and where its records are."""
+    """A secrets engine or auth method, and where its records are stored."""
 
     #: "" for the root namespace, otherwise such as "team/sub/".
     namespace: str = ""
@@ -49,9 +49,9 @@ class Mount(Value, frozen=True, kw_only=True):
     external: bool = False
     #: Whether the server was removing or moving it, or its namespace.
     tainted: bool = False
-    #: Those of `_LIFETIMES` that it was tuned with, and their nanoseconds.
+    #: The lease TTLs that it was tuned with, as (name, nanoseconds).
     lifetimes: tuple[tuple[str, int], ...] = ()
-    #: What aliases, MFA rules and templates know it by. A mount that is enabled again has another.
+    #: The id by which aliases, MFA rules and templates refer to it. Re-enabling a mount changes it.
     accessor: str = ""
 
     @property
@@ -66,21 +66,21 @@ class Mount(Value, frozen=True, kw_only=True):
 
     @property
     def is_policies(self) -> bool:
-        """Whether it stands for the ACL policies of a namespace, which are stored like KV version 1."""
+        """Whether it is the pseudo-mount for a namespace's ACL policies, which are stored like KV 1."""
         return self.path == POLICIES
 
     @property
     def full_path(self) -> str:
-        """Its path with that of its namespace."""
+        """The mount path, prefixed with its namespace."""
         return self.namespace + self.path
 
     @property
     def engine_folder(self) -> bytes:
-        """The folder that the server gave it. A versioned engine has its `folder` inside."""
+        """The storage folder that the server assigned. For KV 2, `folder` is a subfolder of it."""
         return self.folder if self.version == 1 else self.folder[: self.folder.rindex(b"/", 0, -1) + 1]
 
     def unversioned_name(self, path: bytes) -> str | None:
-        """The name of the secret at a storage path of this KV engine. None for the records of version 2.
+        """Return the name of the KV 1 secret at a storage path of this engine. None for a KV 2 record.
 
         An engine that is being upgraded to version 2 has records of both versions.
         """
@@ -109,7 +109,7 @@ class _Entry(msgspec.Struct):
     plugin_version: str = ""
 
 
-#: The fields of an entry that people chose when they enabled or tuned the mount.
+#: The fields of an entry that users set when they enable or tune the mount.
 _CHOSEN = (
     "description",
     "options",
@@ -148,7 +148,7 @@ class MountCollector:
         return path[len(namespace_prefix(path)) :].startswith((*_TABLES, *_AUTH_TABLES, _NAMESPACES))
 
     def take(self, path: bytes, text: bytes) -> int:
-        """Read a decrypted record that `wants` selected. Returns how many entries it cannot read."""
+        """Parse a decrypted record that `wants` selected. Returns the number of entries it had to skip."""
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
         text = decompress(text)
@@ -157,14 +157,17 @@ class MountCollector:
             if name.startswith(_NAMESPACES):
                 folder = b"namespaces/" + name[len(_NAMESPACES) :] + b"/"
                 namespace = msgspec.json.decode(text, type=_Namespace)
-                self._namespaces[folder], self._tainted[folder] = namespace.path, namespace.tainted
+                self._namespaces[folder] = namespace.path
+                self._tainted[folder] = namespace.tainted
                 self.metadata[namespace.path] = namespace.custom_metadata or {}
             elif name in _TABLES or name in _AUTH_TABLES:
-                found = msgspec.json.decode(text, type=_Table).entries or []
+                table = msgspec.json.decode(text, type=_Table).entries or []
                 # Vault Enterprise has the mounts of all namespaces in one table, and their data elsewhere.
-                own = [(prefix, entry) for entry in found if prefix or entry.namespace_id in ("", "root")]
-                entries += own
-                return len(found) - len(own)
+                supported = [
+                    (prefix, entry) for entry in table if prefix or entry.namespace_id in ("", "root")
+                ]
+                entries += supported
+                return len(table) - len(supported)
             else:
                 entries.append((prefix, msgspec.json.decode(text, type=_Entry)))
         except (ValueError, RecursionError):
@@ -178,14 +181,14 @@ class MountCollector:
 
     @property
     def mounts(self) -> tuple[Mount, ...]:
-        """All mounts, by namespace and path."""
-        found = [self._mount(prefix, entry) for prefix, entry in self._entries if prefix in self._namespaces]
-        return tuple(sorted(found, key=lambda mount: (mount.namespace, mount.path)))
+        """All secrets engines, sorted by namespace and path."""
+        mounts = [self._mount(prefix, entry) for prefix, entry in self._entries if prefix in self._namespaces]
+        return tuple(sorted(mounts, key=lambda mount: (mount.namespace, mount.path)))
 
     @property
     def auth_mounts(self) -> tuple[Mount, ...]:
-        """All auth methods, by namespace and path. Their paths begin with "auth/"."""
-        found = [
+        """All auth methods, sorted by namespace and path. Their paths begin with "auth/"."""
+        mounts = [
             replace(
                 self._mount(prefix, entry),
                 path=f"auth/{entry.path}",
@@ -194,11 +197,11 @@ class MountCollector:
             for prefix, entry in self._auth_entries
             if prefix in self._namespaces
         ]
-        return tuple(sorted(found, key=lambda mount: (mount.namespace, mount.path)))
+        return tuple(sorted(mounts, key=lambda mount: (mount.namespace, mount.path)))
 
     @property
     def policy_mounts(self) -> tuple[Mount, ...]:
-        """The ACL policies of each open namespace, as if they were an engine."""
+        """A pseudo-mount for the ACL policies of each open namespace."""
         return tuple(
             replace(mount, path=POLICIES, type="policy", folder=mount.folder + b"policy/")
             for mount in self.mounts
@@ -206,20 +209,24 @@ class MountCollector:
         )
 
     def settings_of(self, mount: Mount) -> dict[str, Any]:
-        """How one of its engines or auth methods was enabled and tuned, in the stored form."""
+        """Return the settings that an engine or auth method was enabled and tuned with, as stored."""
         uuid = mount.engine_folder.decode().split("/")[-2]
-        entry = next(each for _, each in (*self._entries, *self._auth_entries) if each.uuid == uuid)
+        entry = next(
+            candidate for _, candidate in (*self._entries, *self._auth_entries) if candidate.uuid == uuid
+        )
         return {name: getattr(entry, name) for name in _CHOSEN}
 
     def all_settings(self) -> dict[bytes, dict[str, Any]]:
-        """As `settings_of`, for all engines and auth methods, by their `engine_folder`."""
-        found = {
-            self._mount(*pair).engine_folder: pair[1] for pair in self._entries if pair[0] in self._namespaces
+        """Return the `mount_settings` of all engines and auth methods, by their `engine_folder`."""
+        entries = {
+            self._mount(prefix, entry).engine_folder: entry
+            for prefix, entry in self._entries
+            if prefix in self._namespaces
         }
         for prefix, entry in self._auth_entries:
             if prefix in self._namespaces:
-                found[prefix + f"auth/{entry.uuid}/".encode()] = entry
-        return {folder: {name: getattr(entry, name) for name in _CHOSEN} for folder, entry in found.items()}
+                entries[prefix + f"auth/{entry.uuid}/".encode()] = entry
+        return {folder: {name: getattr(entry, name) for name in _CHOSEN} for folder, entry in entries.items()}
 
     def _mount(self, prefix: bytes, entry: _Entry) -> Mount:
         versioned = str((entry.options or {}).get("version", "")) == "2"
@@ -228,6 +235,7 @@ class MountCollector:
             folder += entry.backend_aware_uuid.encode() + b"/"
         if entry.path == "sys/":
             folder = prefix + b"sys/"
+        ttls = {name: entry.config.get(name) for name in _LIFETIMES}
         return Mount(
             namespace=self._namespaces[prefix],
             path=entry.path,
@@ -237,11 +245,7 @@ class MountCollector:
             accessor=entry.accessor,
             external=bool(entry.running_sha256),
             tainted=entry.tainted or self._tainted[prefix],
-            lifetimes=tuple(
-                (name, value)
-                for name in _LIFETIMES
-                if isinstance(value := entry.config.get(name), int) and value
-            ),
+            lifetimes=tuple((name, ttl) for name, ttl in ttls.items() if isinstance(ttl, int) and ttl),
         )
 
 
@@ -250,8 +254,8 @@ def decompress(text: bytes) -> bytes:
     if not text.startswith(_GZIP_CANARY):
         return text
     try:
-        unpacker = zlib.decompressobj(_GZIP)
-        unpacked = unpacker.decompress(text[1:], _TABLE_LIMIT)
+        decompressor = zlib.decompressobj(_GZIP)
+        decompressed = decompressor.decompress(text[1:], _TABLE_LIMIT)
     except zlib.error:
         return text
-    return unpacked if unpacker.eof else text
+    return decompressed if decompressor.eof else text

@@ -19,7 +19,7 @@ from bao_backup.core.snapshot.inventory import SEAL_KEY
 _CHILD = re.compile(rb"((?:namespaces/[0-9a-f-]{36}/)?)core/(namespaces/[0-9a-f-]{36})")
 #: Most records are below these paths, and none of them describes a namespace.
 _ENGINES = b"logical/"
-#: The number of names of unchecked records. Further ones count as "other".
+#: Unchecked records are counted under at most this many names. The rest count as "other".
 _NAME_LIMIT = 20
 _NAME_SIZE = 120
 
@@ -40,13 +40,14 @@ class RecordOpener:
         self._sealable: set[bytes] = set()
 
     def take(self, entries: Sequence[Entry]) -> None:
-        """Decrypt the records. Their plain text is discarded at once."""
+        """Decrypt and count the records. Their plaintext is discarded immediately."""
         if not entries:
             return
-        ordinary = entries[0][0].startswith(_ENGINES) and entries[-1][0].startswith(_ENGINES)
-        opened, decrypt = 0, self._keyrings.current.decrypt
+        only_engine_data = entries[0][0].startswith(_ENGINES) and entries[-1][0].startswith(_ENGINES)
+        opened = 0
+        decrypt = self._keyrings.current.decrypt
         for path, value in entries:
-            if not ordinary:
+            if not only_engine_data:
                 self._note_namespace(path)
             if decrypt(path, value) is None:
                 if self._keyrings.decrypt(path, value) is None:
@@ -54,17 +55,19 @@ class RecordOpener:
                     continue
                 decrypt = self._keyrings.current.decrypt
             opened += 1
-            if not ordinary and not path.endswith(SEAL_KEY):  # that one is behind the parent's barrier
+            # A namespace's seal configuration is encrypted by its parent's barrier.
+            if not only_engine_data and not path.endswith(SEAL_KEY):
                 self._known.add(namespace_prefix(path))
         self._opened += opened
 
     def finish(self) -> OpenedRecords:
-        """The counts."""
+        """Return the counts of opened, plain, closed, unreadable and unchecked records."""
         closed = {prefix for prefix in self._sealable - self._keyrings.prefixes if self._closed[prefix]}
-        in_closed, damaged = 0, Areas()
+        closed_records = 0
+        damaged = Areas()
         for prefix, count in self._closed.items():
             if self._is_behind(prefix, closed):
-                in_closed += count
+                closed_records += count
             elif prefix not in self._known:
                 # A sealable namespace that is being deleted loses its keyring before its other records.
                 self._note_unknown(prefix[:-1].decode(), count, self._closed_sizes[prefix])
@@ -76,7 +79,7 @@ class RecordOpener:
         return OpenedRecords(
             opened=self._opened,
             plain=self._plain,
-            closed=in_closed,
+            closed=closed_records,
             unreadable=sum(area.entries for area in areas),
             unreadable_areas=areas,
             closed_namespaces=len(closed),
@@ -88,14 +91,14 @@ class RecordOpener:
         )
 
     def _note_namespace(self, path: bytes) -> None:
-        """Storage paths show which namespaces have a keyring of their own, and their parents."""
+        """Record what a storage path shows about a namespace: its parent, or that it has its own keyring."""
         if match := _CHILD.fullmatch(path):
             self._parents[match[2] + b"/"] = match[1]
         elif path.endswith(KEYRING_PATH) and (prefix := namespace_prefix(path)) + KEYRING_PATH == path:
             self._sealable.add(prefix)
 
     def _judge(self, path: bytes, value: bytes) -> bool:
-        """Count a record that no keyring decrypts. Returns True for an open keyring itself."""
+        """Count a record that no keyring decrypts. If it is an open keyring itself, return True instead."""
         prefix = namespace_prefix(path)
         name = path[len(prefix) :]
         if name == KEYRING_PATH and prefix in self._keyrings.prefixes:
@@ -136,7 +139,7 @@ class RecordOpener:
 
 
 def _public_name(prefix: bytes, name: bytes) -> str:
-    """The beginning of a storage path. It ends before the name of a secret, a token or a lease."""
+    """Truncate a storage path before the name of a secret, a token or a lease, so that it can be shown."""
     area = LEAVES.match(name)
     start = area.group()[:-1] if area else b"/".join(name.split(b"/")[:3])
     return printable((prefix + start[:_NAME_SIZE]).decode("ascii", "replace"))

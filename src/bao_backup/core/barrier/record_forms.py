@@ -1,7 +1,7 @@
-"""Tells the form of a stored record without any key: behind the barrier, plain, seal-wrapped or unknown.
+"""Classifies a stored record without any key: barrier-encrypted, plain, seal-wrapped or unknown.
 
-Only a record in the barrier's form can be damaged. No list of plain records stays complete, so an unknown one
-is not checked.
+Only a barrier-encrypted record can be found damaged. No list of plain records stays complete, so a record of
+unknown form counts as not checked.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from bao_backup.core.snapshot.protobuf import (
 )
 from bao_backup.core.snapshot.seal_blob import MULTIPLE_HEADER
 
-#: What servers write to their storage past the barrier, with the files of their sources that do it.
+#: The records that servers store outside the barrier, grouped by the source files that write them.
 PLAIN_PATHS = frozenset(
     {
         # seal.go, seal_autoseal.go. The root key and the recovery key are encrypted by the seal.
@@ -61,7 +61,7 @@ class Form(Enum):
 
 
 def form_of(name: bytes, value: bytes) -> Form:
-    """The form of a value. `name` is its storage path without the folder of its namespace."""
+    """Return the form of a stored value. `name` is its storage path without its namespace's folder."""
     value = unwrap(value)
     if value[:1] == b"\0" and any(value[1:4]) and value[4:5] in (b"\1", b"\2"):
         return Form.BARRIER
@@ -71,7 +71,7 @@ def form_of(name: bytes, value: bytes) -> Form:
 
 
 def unwrap(value: bytes) -> bytes:
-    """The content of a seal wrap that is not encrypted. Any other value is returned unchanged."""
+    """Return the content of an unencrypted seal wrap. Any other value is returned unchanged."""
     blobs = _read_wrapping(value)
     # BlobInfo {1: cipher text, 4: whether it is encrypted, 5: key information}
     if not blobs or any(number_field(blob, 4) or 5 in blob for blob in blobs):
@@ -80,7 +80,7 @@ def unwrap(value: bytes) -> bytes:
 
 
 def _read_wrapping(value: bytes) -> list[Fields]:
-    """The blobs of a seal-wrapped value, one for each seal. Empty for other values."""
+    """Parse the blobs of a seal-wrapped value, one for each seal. Empty for other values."""
     if not value.endswith(_WRAPPED_CANARY):
         return []
     try:

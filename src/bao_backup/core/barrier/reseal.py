@@ -36,7 +36,7 @@ _FORMER_SETTINGS = ("pgp_keys", "backup", "nonce")
 
 
 class ShareScheme(Value, frozen=True, kw_only=True):
-    """The number of new unseal keys, and of those that are needed."""
+    """How many unseal keys to create, and how many of them are needed to unseal."""
 
     shares: int
     threshold: int
@@ -51,25 +51,25 @@ class ShamirSeal:
     """A new seal key with its shares. Printing it shows neither."""
 
     def __init__(self, scheme: ShareScheme, random: bytes, aes: AesGcm) -> None:
-        """`random`: `scheme.random_size` secret random bytes. Use them only here."""
+        """Create the seal from `scheme.random_size` secret random bytes, which must not be reused."""
         self._scheme = scheme
         self._aes = aes
-        self._key, random = random[:KEY_SIZE], random[KEY_SIZE:]
-        size = KEY_SIZE * (scheme.threshold - 1)
-        self._nonces = [
-            random[size + at : size + at + NONCE_SIZE] for at in range(0, 3 * NONCE_SIZE, NONCE_SIZE)
-        ]
-        #: In the format of `operator init`. If one is enough, each is the key itself.
+        self._key = random[:KEY_SIZE]
+        nonces_start = KEY_SIZE * scheme.threshold
+        coefficients = random[KEY_SIZE:nonces_start]
+        nonces = random[nonces_start:]
+        self._nonces = [nonces[start : start + NONCE_SIZE] for start in range(0, 3 * NONCE_SIZE, NONCE_SIZE)]
+        #: In the format of `operator init`. With a threshold of 1, every share is the key itself.
         self.shares = (
             [self._key] * scheme.shares
             if scheme.threshold == 1
-            else split(self._key, scheme.shares, scheme.threshold, random[:size])
+            else split(self._key, scheme.shares, scheme.threshold, coefficients)
         )
 
     def replace_records(
         self, barrier: SealedBarrier, unsealed: bytes, keyring: Keyring
     ) -> Mapping[bytes, bytes | None]:
-        """Storage path -> its new value, or None to remove the record.
+        """Return the changes that install this seal: storage path -> new value, or None to remove it.
 
         `unsealed` is the decrypted blob of the old seal.
         """
@@ -89,30 +89,32 @@ class ShamirSeal:
     def replace_namespace_records(
         self, barrier: SealedBarrier, unsealed: bytes, keyring: Keyring, parent: Keyring
     ) -> Mapping[bytes, bytes | None]:
-        """The same for a sealable namespace, whose configuration is behind the barrier of its `parent`.
+        """Return the changes that install this seal in a sealable namespace.
 
-        Each namespace needs a `ShamirSeal` of its own, which seals nothing else.
+        The seal configuration is encrypted with the `parent` keyring. Each namespace needs its own
+        `ShamirSeal`, which seals nothing else.
         """
-        prefix, records = barrier.prefix, self.replace_records(barrier, unsealed, keyring)
+        prefix = barrier.prefix
+        records = self.replace_records(barrier, unsealed, keyring)
         config = parent.encrypt(prefix + SEAL_KEY, self._nonces[2], records[SEAL_KEY] or b"")
         return {prefix + path: value for path, value in {**records, SEAL_KEY: config}.items()}
 
     def seal_sums(self, sums: bytes) -> bytes:
-        """`SHA256SUMS.sealed` of the new archive."""
+        """Encrypt `SHA256SUMS` into the new archive's `SHA256SUMS.sealed`."""
         return self._encrypt(self._nonces[2], sums)
 
     def _encrypt(self, nonce: bytes, text: bytes) -> bytes:
-        """A seal blob, as `core.snapshot.seal_blob` reads it."""
+        """Encrypt a value into a seal blob, as `core.snapshot.seal_blob` reads it."""
         sealed = self._aes.encrypt(self._key, nonce, text)
         return b"\x0a" + varint(len(sealed)) + sealed
 
 
 def with_replaced(entries: Iterable[Entry], replaced: Mapping[bytes, bytes | None]) -> Iterator[Entry]:
-    """The records with replaced, added and removed ones, still sorted by storage path."""
-    waiting = sorted((path, value) for path, value in replaced.items() if value is not None)
+    """Yield the records with `replacements` applied, still sorted by storage path. None removes a record."""
+    pending = sorted((path, value) for path, value in replaced.items() if value is not None)
     for entry in entries:
-        while waiting and waiting[0][0] <= entry[0]:
-            yield waiting.pop(0)
+        while pending and pending[0][0] <= entry[0]:
+            yield pending.pop(0)
         if entry[0] not in replaced:
             yield entry
-    yield from waiting
+    yield from pending

@@ -1,6 +1,6 @@
-"""Keys of seals: local ones (Shamir, static), and those in key services.
+"""Implementations of the `SealKey` port: local keys (Shamir, static), and keys in a key service.
 
-The location of a transit seal's key: the server, the mount of its transit engine, and the key's name.
+Also parses and validates the addresses of key services, such as the URL of a transit key.
 """
 
 from __future__ import annotations
@@ -20,50 +20,50 @@ Unwrap = Callable[[SealBlob], bytes | None]
 
 
 class LocalSealKey:
-    """The port `SealKey`, with local keys. Printing it shows none of them."""
+    """A `SealKey` backed by local keys. Printing it shows none of them."""
 
     def __init__(self, keys: Sequence[bytes], aes: AesGcm) -> None:
         self._keys = tuple(keys)
         self._aes = aes
 
     def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
-        """The plain text of the first blob that one of the keys decrypts."""
+        """Return the plaintext of the first blob that one of the keys decrypts, or None."""
         for blob in blobs:
             for key in self._keys:
-                text = None if blob.wrapped_key else self._aes.decrypt(key, blob.ciphertext)
-                if text is not None:
-                    return text
+                plaintext = None if blob.wrapped_key else self._aes.decrypt(key, blob.ciphertext)
+                if plaintext is not None:
+                    return plaintext
         return None
 
 
 class EnvelopeSealKey:
-    """The port `SealKey`, with a key service, which decrypts the data key in the blob."""
+    """A `SealKey` backed by a key service, which decrypts the data key in the blob."""
 
     def __init__(self, unwrap: Unwrap, aes: AesGcm) -> None:
         self._unwrap = unwrap
         self._aes = aes
 
     def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
-        """The plain text of the first blob whose data key the service decrypts."""
+        """Return the plaintext of the first blob whose data key the service decrypts, or None."""
         for blob in blobs:
-            key = self._unwrap(blob) if blob.wrapped_key else None
-            text = None if key is None else self._aes.decrypt(key, blob.ciphertext)
-            if text is not None:
-                return text
+            data_key = self._unwrap(blob) if blob.wrapped_key else None
+            plaintext = None if data_key is None else self._aes.decrypt(data_key, blob.ciphertext)
+            if plaintext is not None:
+                return plaintext
         return None
 
 
 class AnySealKey:
-    """The port `SealKey`, with several keys: a server that got a new key still knows the former one."""
+    """A `SealKey` that tries several keys, as a server does that still knows its previous key."""
 
     def __init__(self, keys: Sequence[Callable[[Sequence[SealBlob]], bytes | None]]) -> None:
-        """`keys`: the method `decrypt` of each."""
+        """Combine several keys, given as their `decrypt` methods."""
         self._keys = tuple(keys)
 
     def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
-        """The plain text from the first key that decrypts one of the blobs."""
-        texts = (decrypt(blobs) for decrypt in self._keys)
-        return next((text for text in texts if text is not None), None)
+        """Return the plaintext from the first key that decrypts one of the blobs, or None."""
+        results = (decrypt(blobs) for decrypt in self._keys)
+        return next((plaintext for plaintext in results if plaintext is not None), None)
 
 
 class TransitKey(Value, frozen=True, kw_only=True):
@@ -77,7 +77,7 @@ class TransitKey(Value, frozen=True, kw_only=True):
 
 
 def parse_transit_url(url: str) -> TransitKey:
-    """Read "https://bao.example:8200/transit/autounseal". Raises ConfigurationError.
+    """Parse a URL such as "https://bao.example:8200/transit/autounseal". Raises ConfigurationError.
 
     Plain HTTP is only accepted for this machine: it would expose the token and the root key.
     """
@@ -95,7 +95,7 @@ def parse_transit_url(url: str) -> TransitKey:
 
 
 def check_confidential(address: str) -> str:
-    """Check the address of a key service. Raises ConfigurationError for plain HTTP to another machine."""
+    """Return a key service's normalised address. Raises ConfigurationError for plain HTTP to another host."""
     endpoint = parse_address(address)
     if is_exposed(endpoint.address):
         why = "plain HTTP would expose keys to anyone on the network path"

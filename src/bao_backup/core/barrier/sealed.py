@@ -1,4 +1,4 @@
-"""Reads the sealed parts of a snapshot that need no key: the seal, its blob and the closed keyring.
+"""Collects the records that are needed to open a barrier (seal, seal blob, keyring), and opens it.
 
 The root namespace has one barrier. A sealable namespace of OpenBao has its own below `namespaces/<uuid>/`.
 Other namespaces use that of their parent.
@@ -31,7 +31,7 @@ _NAMESPACE = re.compile(rb"namespaces/[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12
 
 
 def namespace_prefix(path: bytes) -> bytes:
-    """The folder of a storage path's namespace, such as `namespaces/<uuid>/`. Empty for the root."""
+    """Return the namespace folder of a storage path, such as `namespaces/<uuid>/`. Empty for the root."""
     match = _NAMESPACE.match(path)
     return match.group() if match else b""
 
@@ -64,7 +64,7 @@ class SealedBarrier(Value, frozen=True, kw_only=True):
 
 
 class BarrierCollector:
-    """Collects the barriers from the stream of records: one, and one for each sealable namespace."""
+    """Collects the barriers of the root namespace and of each sealable namespace from a stream of records."""
 
     def __init__(self) -> None:
         self._stored: dict[bytes, dict[bytes, bytes]] = {}
@@ -97,7 +97,7 @@ class BarrierCollector:
 
 
 def check_supported(barrier: SealedBarrier, doing: str) -> None:
-    """Raise SealUnsupportedError if no key can open this barrier here."""
+    """Raise SealUnsupportedError if bao-backup cannot open this barrier, even with the right keys."""
     form = form_of(KEYRING_PATH, barrier.keyring)
     if form is Form.SEAL_WRAPPED:
         why = "the keyring uses Vault Enterprise's seal wrap, which is not supported"
@@ -113,9 +113,10 @@ def check_supported(barrier: SealedBarrier, doing: str) -> None:
 
 
 def open_barrier(barrier: SealedBarrier, unsealed: bytes, aes: AesGcm) -> Keyring:
-    """The keyring of a barrier, from the decrypted blob of its seal.
+    """Open a barrier's keyring with `unsealed`, the decrypted seal blob.
 
-    Raises RecordsUnreadableError if the keyring fails its authentication, else SealUnsupportedError.
+    Raises RecordsUnreadableError if the keyring fails authentication, and SealUnsupportedError for an unknown
+    format.
     """
     doing = "decrypt the backup"
     root_key = read_root_key(unsealed)

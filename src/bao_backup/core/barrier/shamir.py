@@ -3,7 +3,8 @@
 A share is the value of one polynomial for each byte of the secret, followed by one byte x: where the
 polynomials were evaluated. The secret is their value at 0. The field is that of AES (FIPS 197, 4.2).
 
-Finds the unseal keys that open a seal among all that were given, and checks each of the others.
+`split` and `combine` implement the scheme. `find_seal_key` searches the provided unseal keys for a
+combination that opens a seal, and then checks each of the other keys.
 """
 
 from __future__ import annotations
@@ -22,24 +23,25 @@ _POLYNOMIAL = 0x11B
 #: x is one byte, and never 0.
 MOST_SHARES = 255
 
-#: The search takes some seconds at this limit. It covers every choice from 19 keys.
+#: The search takes a few seconds at this limit. It covers every combination of up to 19 keys.
 COMBINATION_LIMIT = 100_000
 _DOING = "combine the unseal keys"
 
 
 def combine(shares: Sequence[bytes]) -> bytes:
-    """The secret from exactly as many shares as the threshold. Other numbers give a wrong result.
+    """Reconstruct the secret from its shares. Fewer shares than the threshold give a wrong result.
 
-    Raises ValueError for shares of different lengths, and for the same share twice.
+    Raises ValueError for shares of different lengths, and for duplicates.
     """
-    places = [share[-1] for share in shares if share]
-    if not places or len(places) != len(shares) or len({len(share) for share in shares}) != 1:
+    x_values = [share[-1] for share in shares if share]
+    if not x_values or len(x_values) != len(shares) or len({len(share) for share in shares}) != 1:
         raise ValueError("the shares differ in length")
-    if 0 in places or len(set(places)) != len(places):
+    if 0 in x_values or len(set(x_values)) != len(x_values):
         raise ValueError("the same share is there twice")
     secret = 0
     for share in shares:
-        secret ^= int.from_bytes(share[:-1].translate(_products(_weight(share[-1], places))))
+        weight = _weight(share[-1], x_values)
+        secret ^= int.from_bytes(share[:-1].translate(_products(weight)))
     return secret.to_bytes(len(shares[0]) - 1)
 
 
@@ -55,15 +57,15 @@ def split(secret: bytes, shares: int, threshold: int, random: bytes) -> list[byt
     if not 1 <= threshold <= shares <= MOST_SHARES or len(random) != (threshold - 1) * len(secret):
         raise ValueError("shares, threshold and random bytes do not go together")
     size = len(secret)
-    coefficients = [secret, *(random[at : at + size] for at in range(0, len(random), size))]
+    coefficients = [secret, *(random[start : start + size] for start in range(0, len(random), size))]
     return [
-        bytes(_evaluate(column, place) for column in zip(*coefficients, strict=True)) + bytes([place])
-        for place in range(1, shares + 1)
+        bytes(_evaluate(column, x) for column in zip(*coefficients, strict=True)) + bytes([x])
+        for x in range(1, shares + 1)
     ]
 
 
 def _weight(place: int, places: Sequence[int]) -> int:
-    """Lagrange's basis polynomial of `place`, at 0."""
+    """Evaluate the Lagrange basis polynomial of the point `x` at 0."""
     weight = 1
     for other in places:
         if other != place:
@@ -79,6 +81,7 @@ def _evaluate(coefficients: Sequence[int], place: int) -> int:
 
 
 def _multiply(a: int, b: int) -> int:
+    """Multiply two elements of GF(2^8)."""
     product = 0
     while b:
         if b & 1:
@@ -92,7 +95,7 @@ def _multiply(a: int, b: int) -> int:
 
 @cache
 def _products(a: int) -> bytes:
-    """The product of `a` with every byte. A search among many shares combines thousands of times."""
+    """Return the product of `a` with every byte. Cached: a search combines shares thousands of times."""
     return bytes(_multiply(a, b) for b in range(256))
 
 
@@ -103,9 +106,10 @@ def _invert(a: int) -> int:
 def find_seal_key(
     shares: Sequence[bytes], seal: Seal, opens: Callable[[bytes], bool], namespace: str = ""
 ) -> tuple[bytes, KeyCheck] | None:
-    """The key of a Shamir seal, and the result for each share. None if no choice of them `opens` the seal.
+    """Search for shares that combine to a key that `opens` accepts, and check the others against it.
 
-    Raises KeysUnusableError if there are too few shares, or too many choices.
+    Returns the seal key and the result for each share, or None if no combination fits. Raises
+    KeysUnusableError if there are too few shares, or too many combinations.
     """
     threshold = max(seal.threshold, 1)
     choices = _choices(_candidates(shares, threshold), threshold)
@@ -123,12 +127,16 @@ def find_seal_key(
         raise KeysUnusableError(
             _DOING, why, hint="remove keys that may belong to another cluster, or to another rekey"
         )
-    right, wrong, repeated = list[int](), list[int](), list[int]()
+    right: list[int] = []
+    wrong: list[int] = []
+    repeated: list[int] = []
     for position, share in enumerate(shares, 1):
         if share not in chosen and _combine((share, *chosen[1:])) != key:
             wrong.append(position)
+        elif share in shares[: position - 1]:
+            repeated.append(position)
         else:
-            (repeated if share in shares[: position - 1] else right).append(position)
+            right.append(position)
     return key, KeyCheck(
         namespace=namespace,
         shares=seal.shares,
@@ -139,14 +147,14 @@ def find_seal_key(
 
 
 def check_whole_keys(opens: Sequence[bool]) -> KeyCheck:
-    """The result for the keys of an automatic seal, from whether each opens it."""
-    right = tuple(position for position, each in enumerate(opens, 1) if each)
-    wrong = tuple(position for position, each in enumerate(opens, 1) if not each)
+    """Build the `KeyCheck` of an automatic seal. `opens` says for each key whether it opens the seal."""
+    right = tuple(position for position, is_right in enumerate(opens, 1) if is_right)
+    wrong = tuple(position for position, is_right in enumerate(opens, 1) if not is_right)
     return KeyCheck(shares=1, right=right, wrong=wrong)
 
 
 def _candidates(shares: Sequence[bytes], threshold: int) -> list[bytes]:
-    """The different shares that have the right size. Raises KeysUnusableError if they are too few."""
+    """Return the distinct shares of the right size. Raises KeysUnusableError if there are too few."""
     if len(shares) < threshold:
         why = f"got only {len(shares)} of the {threshold} required"
         raise KeysUnusableError(_DOING, why, hint="add the missing keys")
@@ -155,23 +163,26 @@ def _candidates(shares: Sequence[bytes], threshold: int) -> list[bytes]:
     if len(candidates) >= threshold:
         return candidates
     numbered = list(enumerate(shares, 1))
-    unfit = [position for position, share in numbered if len(share) != size]
+    wrong_size = [position for position, share in numbered if len(share) != size]
     repeated = [position for position, share in numbered if share in shares[: position - 1]]
-    faults = ((unfit, f"not {size} bytes long"), (repeated, "repeated"))
-    why = ", and ".join(describe_keys(positions, state) for positions, state in faults if positions)
+    problems = ((wrong_size, f"not {size} bytes long"), (repeated, "repeated"))
+    why = ", and ".join(describe_keys(positions, state) for positions, state in problems if positions)
     needed = count_in_words(threshold, "different key")
     raise KeysUnusableError(_DOING, why, hint=f"provide {needed} of the cluster that made the backup")
 
 
 def _choices(shares: Sequence[bytes], threshold: int) -> Iterator[tuple[bytes, ...]]:
-    """Every choice of `threshold` shares. Later shares come last, so a few wrong ones cost few attempts."""
+    """Yield every combination of `threshold` shares.
+
+    Combinations of earlier shares come first, so that a few wrong shares cost few attempts.
+    """
     for last in range(threshold - 1, len(shares)):
         for others in combinations(shares[:last], threshold - 1):
             yield (*others, shares[last])
 
 
 def _combine(shares: Sequence[bytes]) -> bytes | None:
-    """The key that these shares give. None if they cannot be shares of one key."""
+    """Combine shares into a key. Returns None if they cannot be shares of one key."""
     if len(shares) == 1:
         return shares[0]
     try:

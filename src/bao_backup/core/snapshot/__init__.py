@@ -1,5 +1,5 @@
-"""The snapshot archive: reads and verifies it, and counts its contents.
+"""The snapshot archive format: verifies an archive, takes its inventory, and compares its records.
 
-Processes a stream in bounded memory. Never does I/O, and never exposes a key or a value of the state. Start
-with `reader`; `contents` holds its results.
+Processes a stream in bounded memory. Never does I/O and never decrypts; an inventory contains no storage key
+and no value. Start with `reader`; `contents` defines its results, and `writer` builds archives.
 """

@@ -1,7 +1,7 @@
-"""Cuts a stream into blocks, each with the digest of the stream up to its end.
+"""Splits a stream into blocks, each with the digest of the stream up to its end.
 
-The digests of a first reading verify a second one block by block, before a block is sent. A digest at the end
-alone would be too late: a server accepts a complete snapshot even if more data follows it.
+The digests from a first pass verify each block of a second pass before it is sent. A single digest at the end
+would be too late: a server accepts a complete snapshot even if more data follows it.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 import hashlib
 from typing import NamedTuple
 
-#: Bytes of a block. Each block needs 32 bytes of memory for its digest.
+#: In bytes. Each block needs 32 bytes of memory for its digest.
 BLOCK = 1 << 20
 
 
@@ -32,20 +32,21 @@ class Blocks:
 
     def feed(self, chunk: bytes) -> list[Block]:
         """Add a chunk, and return the complete blocks."""
-        whole = []
+        blocks = []
         while len(chunk) >= self._room:
             self._hold(chunk[: self._room])
             chunk = chunk[self._room :]
-            whole.append(self.rest())
+            blocks.append(self.rest())
         if chunk:
             self._hold(chunk)
             self._room -= len(chunk)
-        return whole
+        return blocks
 
     def rest(self) -> Block:
-        """The last block. It is empty if the stream ended with a complete block."""
+        """Return the buffered bytes as a block. It is empty if the stream is at a block boundary."""
         block = Block(b"".join(self._held), self._digest.digest())
-        self._held, self._room = [], self._size
+        self._held = []
+        self._room = self._size
         return block
 
     def _hold(self, piece: bytes) -> None:

@@ -27,7 +27,7 @@ class SnapshotMeta(Value, frozen=True, kw_only=True):
 
 
 class Area(Value, frozen=True, kw_only=True):
-    """The share of one area in the state. Only counts, never a key."""
+    """The number and size of the entries in one storage area. Never contains a key."""
 
     name: str
     entries: int
@@ -46,20 +46,20 @@ class Seal(Value, frozen=True, kw_only=True):
 
     @property
     def automatic(self) -> bool:
-        """Whether the server unseals itself, with a key service instead of people's keys."""
+        """Whether the server unseals itself with a key service, instead of with unseal keys."""
         return self.type != "shamir"
 
     def describe(self, keys: tuple[str, ...] = ()) -> str:
-        """The seal as text: "shamir, 2 of 3 shares", "awskms, key arn:...".
+        """Format the seal: "shamir, 2 of 3 shares", "awskms, key arn:...".
 
         Args:
             keys: the names of the keys in the seal blobs.
         """
         if not self.automatic:
             return f"{self.type}, {self.threshold} of {self.shares} shares"
-        # Transit names the version of its key alone.
-        named = "key version" if self.type == "transit" else "key"
-        return f"{self.type}, {named} {', '.join(keys)}" if keys else self.type
+        # A transit seal records only the version of its key.
+        label = "key version" if self.type == "transit" else "key"
+        return f"{self.type}, {label} {', '.join(keys)}" if keys else self.type
 
 
 class Inventory(Value, frozen=True, kw_only=True):
@@ -74,11 +74,11 @@ class Inventory(Value, frozen=True, kw_only=True):
     #: The guessed kinds of mounts, such as "pki", by the names of their areas or parts. None: as for `parts`.
     kinds: dict[str, str] | None = None
     seal: Seal | None = None
-    #: The highest barrier key term seen on a value; 0 when none was.
+    #: The highest barrier key term on any value; 0 if there is none.
     barrier_term: int = 0
     #: The newest server version that `core/versions/` names; empty when none.
     server_version: str = ""
-    #: The product that last wrote the data, if its records show it. `product_of_backup` also uses versions.
+    #: The product that last wrote the data. Empty if its records do not show it.
     product: str = ""
     #: The key generation, which identifies the unseal keys: SHA-256 of the stored seal blob. Empty without
     #: one.
@@ -94,18 +94,16 @@ class Inventory(Value, frozen=True, kw_only=True):
 
     @property
     def seal_in_words(self) -> str:
-        """The seal, with its key if it is known. Empty without a seal configuration."""
+        """A description of the seal, with its key if known. Empty without a seal configuration."""
         return self.seal.describe(self.seal_keys) if self.seal else ""
 
     @property
     def sealed_namespaces_in_words(self) -> str:
-        """The number of namespaces with their own seal. Empty without any."""
+        """A note on how many namespaces have their own seal. Empty if there are none."""
         count = self.sealed_namespaces
-        return (
-            f"{count_in_words(count, 'namespace')} with a separate seal, to be unsealed separately"
-            if count
-            else ""
-        )
+        if not count:
+            return ""
+        return f"{count_in_words(count, 'namespace')} with a separate seal, to be unsealed separately"
 
 
 class Contents(Value, frozen=True, kw_only=True):

@@ -1,6 +1,6 @@
 """Reads the records of a snapshot with their values, from a stream of `state.bin`.
 
-For those who decrypt values. To compare records, `records` digests values and holds none.
+For callers that decrypt values. To compare records, use `records`, which only needs their digests.
 """
 
 from __future__ import annotations
@@ -19,26 +19,30 @@ ENTRY_LIMIT = 64 << 20
 
 
 class EntryReader:
-    """Parses `state.bin` in pieces of any size. Holds at most one incomplete record."""
+    """Parses `state.bin` in pieces of any size. Buffers at most one incomplete record."""
 
     def __init__(self) -> None:
         self._held: list[bytes] = []
         self._held_size = 0
-        #: Size of the held record with its length; 0: more bytes are needed to know it.
+        #: The full size of the buffered record, including its length prefix. 0 if not known yet.
         self._due = 0
 
     def feed(self, data: bytes) -> list[Entry]:
         """Add a piece, and return the records that it completes. Raises ArchiveError for invalid bytes."""
-        start, entries = 0, list[Entry]()
+        start = 0
+        entries: list[Entry] = []
         if self._held:
-            # Only the held record is joined: the rest of `data` is read where it is.
+            # Only the buffered record is copied; the rest of `data` is parsed in place.
             start = min(self._due - self._held_size, len(data)) if self._due else len(data)
             self._held.append(data[:start])
             self._held_size += start
             if self._held_size < self._due:
                 return entries
-            held, self._held, self._held_size, self._due = b"".join(self._held), [], 0, 0
-            entries = self._read(held, 0)
+            buffered = b"".join(self._held)
+            self._held = []
+            self._held_size = 0
+            self._due = 0
+            entries = self._read(buffered, 0)
         return entries + self._read(data, start)
 
     def finish(self) -> None:
@@ -47,11 +51,14 @@ class EntryReader:
             raise ArchiveError(READING, "state.bin ends inside a record")
 
     def _read(self, data: bytes, position: int) -> list[Entry]:  # noqa: PLR0912 - a call costs as much as a record
-        """The hot loop, 0.7 µs a record: it reads varints of two bytes in place. Reads from `position` on."""
+        """Parse the records from `position` on, and buffer an incomplete last one.
+
+        This is the hot loop (0.7 µs per record), so varints of up to two bytes are decoded inline.
+        """
         entries: list[Entry] = []
         end = len(data)
         while position < end:
-            start = position
+            record_start = position
             try:
                 size = data[position]
                 position += 1
@@ -61,52 +68,56 @@ class EntryReader:
                         size += (high << 7) - 128
                         position += 1
                     else:
-                        size, position = read_varint(data, start)
-                stop = position + size
-                if stop > end:
-                    self._hold(data[start:], stop - start)
+                        size, position = read_varint(data, record_start)
+                record_end = position + size
+                if record_end > end:
+                    self._hold(data[record_start:], record_end - record_start)
                     return entries
-                size, path = data[position + 1], position + 2
+                size = data[position + 1]
+                path_start = position + 2
                 if size > 127:
-                    size, path = read_varint(data, position + 1)
-                value = path + size
-                if data[position] != KEY_TAG or not 0 < size <= KEY_LIMIT or value > stop:
+                    size, path_start = read_varint(data, position + 1)
+                path_end = path_start + size
+                if data[position] != KEY_TAG or not 0 < size <= KEY_LIMIT or path_end > record_end:
                     raise not_a_record()
-                if value == stop:  # an empty value is left out
-                    entries.append((data[path:value], b""))
+                if path_end == record_end:  # protobuf omits an empty value
+                    entries.append((data[path_start:path_end], b""))
                 else:
-                    size, begin = data[value + 1], value + 2
+                    size = data[path_end + 1]
+                    value_start = path_end + 2
                     if size > 127:
-                        high = data[begin]
+                        high = data[value_start]
                         if high < 128:
                             size += (high << 7) - 128
-                            begin += 1
+                            value_start += 1
                         else:
-                            size, begin = read_varint(data, value + 1)
-                    if data[value] != VALUE_TAG or begin + size != stop:
+                            size, value_start = read_varint(data, path_end + 1)
+                    if data[path_end] != VALUE_TAG or value_start + size != record_end:
                         raise not_a_record()
-                    entries.append((data[path:value], data[begin:stop]))
+                    entries.append((data[path_start:path_end], data[value_start:record_end]))
             except IndexError:
-                self._hold(data[start:], 0)
+                self._hold(data[record_start:], 0)
                 return entries
-            position = stop
+            position = record_end
         return entries
 
     def _hold(self, rest: bytes, due: int) -> None:
         if due > ENTRY_LIMIT:
             raise ArchiveError(READING, f"state.bin has a record of more than {ENTRY_LIMIT >> 20} MiB")
-        self._held, self._held_size, self._due = [rest], len(rest), due
+        self._held = [rest]
+        self._held_size = len(rest)
+        self._due = due
 
 
 class Span(NamedTuple):
-    """Neighbouring records that are not parsed yet, with the storage paths of the first and the last."""
+    """Consecutive unparsed records, with the storage paths of the first and the last."""
 
     first: bytes
     last: bytes
     data: bytes
 
     def entries(self) -> list[Entry]:
-        """Its records. Raises ArchiveError for invalid bytes."""
+        """Parse the records. Raises ArchiveError for invalid bytes."""
         reader = EntryReader()
         entries = reader.feed(self.data)
         reader.finish()
@@ -114,44 +125,52 @@ class Span(NamedTuple):
 
 
 class SpanReader(EntryReader):
-    """Finds only where records end, which is much faster. `feed` adds to `spans`, and returns nothing."""
+    """Finds only record boundaries, which is much faster. `feed` adds to `spans`, and returns no entries."""
 
     def __init__(self) -> None:
         super().__init__()
         self.spans: list[Span] = []
 
     def _read(self, data: bytes, position: int) -> list[Entry]:
-        begin = last = position
-        due, end = 0, len(data)
+        span_start = last_start = position
+        expected_size = 0
+        end = len(data)
         try:
-            while True:  # the end of the data is an IndexError, too
+            while True:  # an IndexError ends the loop at the end of the data
                 size = data[position]
                 if size < 128:
-                    stop = position + size + 1
+                    record_end = position + size + 1
                 elif (high := data[position + 1]) < 128:
-                    stop = position + size + (high << 7) - 126
+                    record_end = position + size + (high << 7) - 126
                 else:
-                    stop = sum(read_varint(data, position))
-                if stop > end:
-                    due = stop - position
+                    record_end = sum(read_varint(data, position))
+                if record_end > end:
+                    expected_size = record_end - position
                     break
-                last, position = position, stop
+                last_start = position
+                position = record_end
         except IndexError:
             pass
-        if position > begin:
-            self.spans.append(Span(_path_at(data, begin), _path_at(data, last), data[begin:position]))
+        if position > span_start:
+            self.spans.append(
+                Span(_path_at(data, span_start), _path_at(data, last_start), data[span_start:position])
+            )
         if position < end:
-            self._hold(data[position:], due)
+            self._hold(data[position:], expected_size)
         return []
 
 
 def _path_at(data: bytes, start: int) -> bytes:
-    """The storage path of the whole record that begins at `start`."""
+    """Return the storage path of the complete record that begins at `start`."""
     try:
-        length, tag = read_varint(data, start)
-        size, path = read_varint(data, tag + 1)
+        length, tag_position = read_varint(data, start)
+        path_size, path_start = read_varint(data, tag_position + 1)
     except IndexError:
         raise not_a_record() from None
-    if data[tag] != KEY_TAG or not 0 < size <= KEY_LIMIT or path + size > tag + length:
+    if (
+        data[tag_position] != KEY_TAG
+        or not 0 < path_size <= KEY_LIMIT
+        or path_start + path_size > tag_position + length
+    ):
         raise not_a_record()
-    return data[path : path + size]
+    return data[path_start : path_start + path_size]

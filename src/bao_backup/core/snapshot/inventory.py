@@ -44,7 +44,7 @@ OF_OPENBAO = (b"core/root-key", b"core/mounts/")
 #: Only Vault writes this. It stays after a migration to OpenBao.
 OF_VAULT = b"core/cluster/local/name"
 
-#: The limits of the cache of records' layouts: entries, and bytes of each one's prefix.
+#: Limits of the record layout cache.
 LAYOUT_LIMIT = 4096
 PREFIX_LIMIT = 200
 
@@ -84,11 +84,12 @@ class InventoryReader:
         self._key_generation = ""
         self._seal_keys: tuple[str, ...] = ()
         self._sealed_namespaces = 0
-        #: The counts of the last record's area, and the common prefix of its keys.
+        #: The counter of the last record's area, and the prefix of the keys that share it.
         self._count = [0, 0]
         self._prefix = b""
-        #: Records that were parsed since the prefix last changed, by their bytes up to its end: where their
-        #: key ends, the bytes from there to the end of the barrier's header, and their size.
+        #: The layouts of the records parsed since the prefix last changed. Maps a record's bytes up to the
+        #: end of the prefix to: the offset of its key's end, the bytes from there to the end of the barrier
+        #: header, and the record's size.
         self._layouts: dict[bytes, tuple[int, bytes, int]] = {}
         #: The size of the newest key of `_layouts`.
         self._width = 0
@@ -105,7 +106,7 @@ class InventoryReader:
         return self._seal_keys
 
     def feed(self, data: bytes) -> None:
-        """Take the next bytes."""
+        """Parse the next bytes."""
         self._size += len(data)
         if self._broken:
             return
@@ -118,10 +119,11 @@ class InventoryReader:
         self._read(data, self._skip)
 
     def finish(self) -> Inventory:
-        """The inventory. `complete` is false if some bytes were not records."""
-        if self._skip:  # it ended inside a value that was counted completely
+        """Return the inventory. `complete` is false if some bytes were not valid records."""
+        if self._skip:  # the stream ended inside a value that was counted in full
             self._count[1] -= self._skip
-            self._skip, self._broken = 0, True
+            self._skip = 0
+            self._broken = True
         areas = self._areas.listed()
         return Inventory(
             entries=sum(area.entries for area in areas),
@@ -140,20 +142,26 @@ class InventoryReader:
         )
 
     def _read(self, data: bytes, position: int) -> None:  # noqa: C901, PLR0912, PLR0915 - a call costs as much as a record
-        """Read the records that begin in `data`.
+        """Count the records that begin in `data`, from `position` on.
 
-        The hot loop: it reads short varints in place, and looks up an area only if it changes. A record that
-        equals an earlier one in every byte that the loop looks at is counted without parsing.
+        This is the hot loop: it decodes short varints inline, and looks up the area only when it changes. A
+        record that matches a cached layout in every byte that the loop inspects is counted without parsing.
         """
         end = len(data)
-        on_key, term, count, prefix = self._on_key, self._term, self._count, self._prefix
-        layouts, width = self._layouts, self._width
-        run, entries = position, 0  # consecutive records of the same area
+        on_key = self._on_key
+        term = self._term
+        counter = self._count
+        prefix = self._prefix
+        layouts = self._layouts
+        width = self._width
+        # A run is a sequence of records with the same counter.
+        run_start = position
+        run_entries = 0
         while position < end:
             if layouts and (layout := layouts.get(data[position : position + width])):
-                key_end, middle, length = layout
-                if data.startswith(middle, position + key_end):
-                    entries += 1
+                key_end, value_header, length = layout
+                if data.startswith(value_header, position + key_end):
+                    run_entries += 1
                     position += length
                     continue
             start = position
@@ -167,53 +175,58 @@ class InventoryReader:
                         position += 1
                     else:
                         length, position = read_varint(data, start)
-                stop = position + length
+                record_end = position + length
                 if data[position] != KEY_TAG:
                     raise not_a_record()
                 length = data[position + 1]
-                key = position + 2
+                key_start = position + 2
                 if length > 127:
-                    high = data[key]
+                    high = data[key_start]
                     if high < 128:
                         length += (high << 7) - 128
-                        key += 1
+                        key_start += 1
                     else:
-                        length, key = read_varint(data, position + 1)
-                key_end = value = key + length
-                if key_end > stop or not 0 < length <= KEY_LIMIT:
+                        length, key_start = read_varint(data, position + 1)
+                key_end = value_start = key_start + length
+                if key_end > record_end or not 0 < length <= KEY_LIMIT:
                     raise not_a_record()
                 length = 0
-                if key_end == stop:  # an empty value is left out
+                if key_end == record_end:  # protobuf omits an empty value
                     prefix = b""
-                    if stop > end:
+                    if record_end > end:
                         raise IndexError
                 elif data[key_end] == VALUE_TAG:
                     length = data[key_end + 1]
-                    value = key_end + 2
+                    value_start = key_end + 2
                     if length > 127:
-                        high = data[value]
+                        high = data[value_start]
                         if high < 128:
                             length += (high << 7) - 128
-                            value += 1
+                            value_start += 1
                         else:
-                            length, value = read_varint(data, key_end + 1)
-                    if value + length > stop:
+                            length, value_start = read_varint(data, key_end + 1)
+                    if value_start + length > record_end:
                         raise not_a_record()
-                    if value + TERM_SIZE >= end and stop > end:
+                    if value_start + TERM_SIZE >= end and record_end > end:
                         raise IndexError
-                    if data[value : value + TERM_SIZE] > term and is_encrypted(data, value, length):
-                        self._term = term = data[value : value + TERM_SIZE]
-                if not prefix or not data.startswith(prefix, key):
-                    count[0] += entries
-                    count[1] += start - run
-                    run, entries = start, 0
-                    count, prefix = self._look(data[key:key_end], data[value : value + length], length)
+                    if data[value_start : value_start + TERM_SIZE] > term and is_encrypted(
+                        data, value_start, length
+                    ):
+                        self._term = term = data[value_start : value_start + TERM_SIZE]
+                if not prefix or not data.startswith(prefix, key_start):
+                    counter[0] += run_entries
+                    counter[1] += start - run_start
+                    run_start = start
+                    run_entries = 0
+                    counter, prefix = self._look(
+                        data[key_start:key_end], data[value_start : value_start + length], length
+                    )
                     layouts.clear()
                     self._caching = not on_key and len(prefix) <= PREFIX_LIMIT
                 elif self._caching and length > TERM_SIZE:
-                    self._width = width = key + len(prefix) - start
-                    middle = data[key_end : value + TERM_SIZE + 1]
-                    layouts[data[start : start + width]] = (key_end - start, middle, stop - start)
+                    self._width = width = key_start + len(prefix) - start
+                    value_header = data[key_end : value_start + TERM_SIZE + 1]
+                    layouts[data[start : start + width]] = (key_end - start, value_header, record_end - start)
                     if len(layouts) > LAYOUT_LIMIT:  # too few records are alike: lookups only cost time
                         layouts.clear()
                         self._caching = False
@@ -225,16 +238,18 @@ class InventoryReader:
                 self._broken = True
                 position = start
                 break
-            entries += 1
+            run_entries += 1
             if on_key:
-                on_key(data[key:key_end], length)
-            position = stop
-        count[0] += entries
-        count[1] += position - run
-        self._count, self._prefix, self._skip = count, prefix, max(position - end, 0)
+                on_key(data[key_start:key_end], length)
+            position = record_end
+        counter[0] += run_entries
+        counter[1] += position - run_start
+        self._count = counter
+        self._prefix = prefix
+        self._skip = max(position - end, 0)
 
     def _look(self, key: bytes, value: bytes, size: int) -> tuple[list[int], bytes]:
-        """Find the area of `key`, and read the three types of plain records.
+        """Collect what this record reveals about seal, version and product. Return its counter and prefix.
 
         Raises IndexError if `value` is needed, but incomplete.
         """
@@ -263,7 +278,7 @@ class InventoryReader:
 
 
 def read_seal(value: bytes) -> Seal | None:
-    """The seal. None for an unknown configuration."""
+    """Parse `core/seal-config`. Returns None for an unknown format."""
     try:
         config = msgspec.json.decode(value, type=SealConfig)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
@@ -272,10 +287,13 @@ def read_seal(value: bytes) -> Seal | None:
 
 
 def version_order(version: str) -> tuple[object, ...]:
-    """The sort key for versions, by semver.org (2.0.0). Other texts come first."""
+    """Return the sort key of a version, by semver.org (2.0.0). Invalid versions sort first."""
     match = VERSION.fullmatch(version)
     if not match:
         return ()
-    major, minor, patch, pre = match.groups()
-    parts = tuple((not p.isdigit(), int(p) if p.isdigit() else 0, p) for p in pre.split(".")) if pre else ()
-    return (int(major), int(minor), int(patch), not pre, parts)
+    major, minor, patch, prerelease = match.groups()
+    identifiers = prerelease.split(".") if prerelease else []
+    prerelease_key = tuple(
+        (not part.isdigit(), int(part) if part.isdigit() else 0, part) for part in identifiers
+    )
+    return (int(major), int(minor), int(patch), not prerelease, prerelease_key)

@@ -1,4 +1,7 @@
-"""Compares what is inside two snapshots, by their inventories. Needs no key."""
+"""Compares the inventories of two snapshots to detect lost data. Needs no key.
+
+An entry is *lasting* if it stays until a user deletes it, and *transient* if it expires or is tidied.
+"""
 
 from __future__ import annotations
 
@@ -23,18 +26,18 @@ from bao_backup.core.snapshot.mount_kinds import (
 )
 from bao_backup.core.values import Moment, Value
 
-#: Areas whose entries stay until somebody deletes them. Leases and tokens come and go by themselves.
+#: Areas whose entries stay until a user deletes them, unlike leases and tokens.
 LASTING = ("logical/", "auth/", "namespaces/", "sys/policy")
-#: The share of its entries that a mount may lose without a warning.
+#: The percentage of its entries that a mount may lose without a warning.
 DEFAULT_DROP_PERCENT = 50
-#: A mount that lost fewer entries than this is no sign of a loss: some hold a few entries for each token.
+#: Smaller drops do not count as a loss: some mounts hold a few entries for each token.
 FEWEST_LOST = 10
-#: A peak is forgotten when nothing more was lost for so long.
+#: A peak expires after this long without a further loss.
 PEAK_LASTS = timedelta(days=30)
 _OTHER_ENGINE = Kind("KV 1 or another engine", "secrets, keys or roles")
 _OTHER_LOGIN = Kind("auth method", "roles or users")
 _NAMESPACE = Kind("namespace", "mounts and policies")
-#: By the last word of their names.
+#: Areas and parts that are not mounts, by the last segment of their name.
 _NO_MOUNTS = {
     "policy": Kind("policy store", "policies"),
     VALUES: Kind(KINDS[KV2].name, "versions of secrets"),
@@ -43,7 +46,7 @@ _NO_MOUNTS = {
 
 
 class AreaChange(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """One area in two snapshots. 0 entries: the area is not there."""
+    """The counts of one area in two snapshots. A missing area has 0 entries."""
 
     name: str
     entries_before: int
@@ -55,26 +58,28 @@ class AreaChange(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def lost(self) -> int:
-        """How many entries are gone. Negative if there are more."""
+        """The number of lost entries. Negative if the area grew."""
         return self.entries_before - self.entries_after
 
     @property
     def loss_in_words(self) -> str:
-        """What was lost, for people."""
-        last = self.name.rpartition("/")[2]
-        other = _OTHER_LOGIN if "auth" in self.name.split("/") else _OTHER_ENGINE
-        kind = _NAMESPACE if _is_namespace(self.name) else _NO_MOUNTS.get(last) or KINDS.get(self.kind, other)
-        also = (
-            f", with {kind.passing}"
-            if kind.passing and (self.kind == APPROLE or not self.entries_after)
-            else ""
-        )
-        what = f"{kind.name}: {kind.lasting}{also}"
-        return f"{self.name} ({what}) lost {self.lost} of {self.entries_before} entries"
+        """A message that says which area lost how many entries, and of which kind."""
+        last_segment = self.name.rpartition("/")[2]
+        if _is_namespace(self.name):
+            kind = _NAMESPACE
+        elif last_segment in _NO_MOUNTS:
+            kind = _NO_MOUNTS[last_segment]
+        else:
+            default_kind = _OTHER_LOGIN if "auth" in self.name.split("/") else _OTHER_ENGINE
+            kind = KINDS.get(self.kind, default_kind)
+        contents = f"{kind.name}: {kind.lasting}"
+        if kind.passing and (self.kind == APPROLE or not self.entries_after):
+            contents += f", with {kind.passing}"
+        return f"{self.name} ({contents}) lost {self.lost} of {self.entries_before} entries"
 
 
 class Peak(Value, frozen=True, kw_only=True):
-    """The most lasting entries that an area or a part held, before it began to shrink."""
+    """The highest number of lasting entries that an area or a part held before it began to shrink."""
 
     name: str
     entries: int
@@ -86,78 +91,91 @@ class Peak(Value, frozen=True, kw_only=True):
 
 
 def area_changes(before: Inventory, after: Inventory) -> tuple[AreaChange, ...]:
-    """The areas whose number of entries or size differs, sorted by name."""
+    """Return the areas whose number of entries or size differs, sorted by name."""
     return _with_kinds(_changes(before.areas, after.areas), before, after)
 
 
 def part_changes(before: Inventory, after: Inventory) -> tuple[AreaChange, ...]:
-    """The same for the parts of areas. Empty unless both inventories have parts."""
+    """Return the parts whose number of entries or size differs. Empty unless both inventories have parts."""
     if before.parts is None or after.parts is None:
         return ()
     return _with_kinds(_changes(before.parts, after.parts), before, after)
 
 
 def lost_areas(before: Inventory, after: Inventory, percent: int) -> tuple[AreaChange, ...]:
-    """The mounts, namespaces, policies and KV 2 values that lost more than `percent` of their entries.
+    """Return the mounts, namespaces, policies and KV 2 values that lost over `percent` of their entries.
 
-    What expires does not count, unless it went with its mount or its role. Empty if one of the inventories is
-    incomplete.
+    Transient entries count only if they disappeared with their mount or role. The result is empty if either
+    inventory is incomplete.
     """
     if not (before.complete and after.complete):
         return ()
     if before.parts is None or after.parts is None:
         expiring = _expiring(after)
-        changes = [each for each in area_changes(before, after) if each.name not in expiring]
+        changes = [change for change in area_changes(before, after) if change.name not in expiring]
         return _losses((*changes, *_values_at_least(before, after)), after, percent)
-    old, new, all_old, all_new = _lasting_before(before, after), _lasting(after), _all(before), _all(after)
+    old = _lasting_before(before, after)
+    new = _lasting(after)
+    old_totals = _all(before)
+    new_totals = _all(after)
     for name, area in old.items():
-        if name not in all_new:
-            whole = not _is_empty_cubbyhole(name, before, after)
+        if name not in new_totals:
+            include_transient = not _is_empty_cubbyhole(name, before, after)
         else:
             fewer_roles = (after.kinds or {}).get(name) == APPROLE and new[name].entries < area.entries
-            whole = fewer_roles or after.kinds is None
-        if whole and not _is_namespace(name):  # it has its tokens and leases inside
-            old[name] = all_old[name]
-            new |= {name: all_new[name]} if name in all_new else {}
+            include_transient = fewer_roles or after.kinds is None
+        if include_transient and not _is_namespace(name):  # a namespace's total includes tokens and leases
+            old[name] = old_totals[name]
+            if name in new_totals:
+                new[name] = new_totals[name]
     return _losses(_with_kinds(_changes(old.values(), new.values()), before, after), after, percent)
 
 
 def follow_peaks(
     peaks: Iterable[Peak], before: Inventory, key: str, after: Inventory, now: datetime
 ) -> tuple[Peak, ...]:
-    """The peaks that `after` is below. `before` is the inventory of the backup `key`, which had `peaks`."""
+    """Update `peaks` with the losses from `before` to `after`, and return those that `after` is below.
+
+    `before` and `peaks` belong to the previous backup, which is stored under `key`.
+    """
     if before.parts is None or after.parts is None or not (before.complete and after.complete):
         return ()
-    found = {peak.name: peak for peak in peaks}
+    peaks_by_name = {peak.name: peak for peak in peaks}
     if before.kinds is None and after.kinds is not None:  # those peaks may include entries that expire
-        unsure = _expiring(after) - {name for name, kind in after.kinds.items() if kind == APPROLE}
-        found = {name: peak for name, peak in found.items() if not (name in unsure or _is_namespace(name))}
-    held = {area.name: area.entries for area in _lasting(after).values()}
+        unreliable = _expiring(after) - {name for name, kind in after.kinds.items() if kind == APPROLE}
+        peaks_by_name = {
+            name: peak
+            for name, peak in peaks_by_name.items()
+            if not (name in unreliable or _is_namespace(name))
+        }
+    entries_after = {area.name: area.entries for area in _lasting(after).values()}
     for area in _lasting_before(before, after).values():
-        if held.get(area.name, 0) < area.entries:
-            first = Peak(name=area.name, entries=area.entries, size=area.size, key=key, fell=now)
-            found[area.name] = replace(found.get(area.name, first), fell=now)
+        if entries_after.get(area.name, 0) < area.entries:
+            new_peak = Peak(name=area.name, entries=area.entries, size=area.size, key=key, fell=now)
+            peaks_by_name[area.name] = replace(peaks_by_name.get(area.name, new_peak), fell=now)
     return tuple(
         peak
-        for name, peak in sorted(found.items())
-        if peak.entries >= FEWEST_LOST and held.get(name, 0) < peak.entries and now - peak.fell <= PEAK_LASTS
+        for name, peak in sorted(peaks_by_name.items())
+        if peak.entries >= FEWEST_LOST
+        and entries_after.get(name, 0) < peak.entries
+        and now - peak.fell <= PEAK_LASTS
     )
 
 
 def lost_since(peaks: Iterable[Peak], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
-    """What lost more than `percent` of its peak, over any number of backups."""
-    most = {peak.name: Area(name=peak.name, entries=peak.entries, size=peak.size) for peak in peaks}
-    held = [area for area in _lasting(after).values() if area.name in most]
-    return _losses(_with_kinds(_changes(most.values(), held), after), after, percent)
+    """Return the areas that lost more than `percent` of their peak, over any number of backups."""
+    peak_areas = {peak.name: Area(name=peak.name, entries=peak.entries, size=peak.size) for peak in peaks}
+    current_areas = [area for area in _lasting(after).values() if area.name in peak_areas]
+    return _losses(_with_kinds(_changes(peak_areas.values(), current_areas), after), after, percent)
 
 
 def is_loss(change: AreaChange, percent: int) -> bool:
-    """Whether the area lost more than `percent` of its entries, and more than a few."""
+    """Whether the area lost more than `percent` of its entries, and at least `MIN_LOST_ENTRIES`."""
     return change.lost >= FEWEST_LOST and change.lost * 100 > change.entries_before * percent
 
 
 def outermost(changes: Iterable[AreaChange]) -> tuple[AreaChange, ...]:
-    """Each loss once, sorted by name: without those of the parts of what lost entries as a whole."""
+    """Sort changes by name, and drop duplicates and those nested inside another changed area."""
     by_name: dict[str, AreaChange] = {}
     for change in sorted(changes, key=lambda change: change.name):
         if not any(change.name == name or change.name.startswith(f"{name}/") for name in by_name):
@@ -166,16 +184,18 @@ def outermost(changes: Iterable[AreaChange]) -> tuple[AreaChange, ...]:
 
 
 def _changes(before: Iterable[Area], after: Iterable[Area]) -> tuple[AreaChange, ...]:
-    old, new = ({area.name: area for area in each} for each in (before, after))
+    old = {area.name: area for area in before}
+    new = {area.name: area for area in after}
     changes = []
     for name in sorted(old.keys() | new.keys()):
-        was, now = old.get(name), new.get(name)
+        old_area = old.get(name)
+        new_area = new.get(name)
         change = AreaChange(
             name=name,
-            entries_before=was.entries if was else 0,
-            entries_after=now.entries if now else 0,
-            size_before=was.size if was else 0,
-            size_after=now.size if now else 0,
+            entries_before=old_area.entries if old_area else 0,
+            entries_after=new_area.entries if new_area else 0,
+            size_before=old_area.size if old_area else 0,
+            size_after=new_area.size if new_area else 0,
         )
         if (change.entries_before, change.size_before) != (change.entries_after, change.size_after):
             changes.append(change)
@@ -183,13 +203,14 @@ def _changes(before: Iterable[Area], after: Iterable[Area]) -> tuple[AreaChange,
 
 
 def _losses(changes: Iterable[AreaChange], after: Inventory, percent: int) -> tuple[AreaChange, ...]:
-    # Areas beyond the limit count as "other". They are not gone.
-    named = [area.name for area in after.areas if area.name != OTHER]
-    last = f"{max(named)}/~" if len(after.areas) > AREA_LIMIT else "~"
+    """Return the outermost changes of lasting areas that count as a loss."""
+    # Areas beyond the limit are counted as "other", so their absence is not a loss.
+    names = [area.name for area in after.areas if area.name != OTHER]
+    upper_bound = f"{max(names)}/~" if len(after.areas) > AREA_LIMIT else "~"
     return outermost(
         change
         for change in changes
-        if change.name.startswith(LASTING) and change.name < last and is_loss(change, percent)
+        if change.name.startswith(LASTING) and change.name < upper_bound and is_loss(change, percent)
     )
 
 
@@ -198,7 +219,8 @@ def _is_namespace(name: str) -> bool:
 
 
 def _with_kinds(changes: Iterable[AreaChange], *inventories: Inventory) -> tuple[AreaChange, ...]:
-    kinds = {name: kind for each in inventories for name, kind in (each.kinds or {}).items()}
+    """Fill in the mount kind of each change. Later inventories take precedence."""
+    kinds = {name: kind for inventory in inventories for name, kind in (inventory.kinds or {}).items()}
     return tuple(replace(change, kind=kinds.get(change.name, "")) for change in changes)
 
 
@@ -207,31 +229,40 @@ def _all(inventory: Inventory) -> dict[str, Area]:
 
 
 def _lasting(inventory: Inventory) -> dict[str, Area]:
-    """The areas and parts that people fill, without their passing entries."""
-    every, nothing = _all(inventory), Area(name="", entries=0, size=0)
+    """Return the areas and parts with user data, by name, with their transient entries subtracted."""
+    areas = _all(inventory)
+    empty = Area(name="", entries=0, size=0)
     return {
-        name: _less(area, every.get(f"{name}/{PASSING}", nothing))
-        for name, area in every.items()
+        name: _less(area, areas.get(f"{name}/{PASSING}", empty))
+        for name, area in areas.items()
         if name.startswith(LASTING) and not name.endswith(f"/{PASSING}")
     }
 
 
 def _lasting_before(before: Inventory, after: Inventory) -> dict[str, Area]:
-    """As `_lasting`. An inventory without kinds knew few passing entries, so leave out those in doubt."""
+    """Return the lasting areas of `before`, adjusted to be comparable with those of `after`.
+
+    An inventory without kinds recognises few transient entries, so entries that may be transient are
+    subtracted.
+    """
     old = _lasting(before)
     if before.kinds is not None or after.kinds is None:
         return old
-    every, new = _all(before), _lasting(after)
+    old_totals = _all(before)
+    new = _lasting(after)
     for name in _expiring(after) & old.keys():
-        kind, known = after.kinds[name], every.get(f"{name}/{PASSING}")
-        doubtful = 0 if kind == APPROLE else old[name].entries - (new[name].entries if name in new else 0)
-        if (
-            kind == PKI and known
-        ):  # each known certificate may have had a revocation, and one in the delta log
-            doubtful = min(doubtful, 2 * known.entries + 2)
+        kind = after.kinds[name]
+        known_transient = old_totals.get(f"{name}/{PASSING}")
+        entries_after = new[name].entries if name in new else 0
+        maybe_transient = 0 if kind == APPROLE else old[name].entries - entries_after
+        if kind == PKI and known_transient:
+            # Each known certificate may have had a revocation, and another in the delta log.
+            maybe_transient = min(maybe_transient, 2 * known_transient.entries + 2)
+        if maybe_transient <= 0:
+            continue
         namespace = "/".join(name.split("/")[:2])
-        for each in {name, namespace} & old.keys() if doubtful > 0 else ():
-            old[each] = replace(old[each], entries=old[each].entries - doubtful)
+        for area_name in {name, namespace} & old.keys():
+            old[area_name] = replace(old[area_name], entries=old[area_name].entries - maybe_transient)
     return old
 
 
@@ -240,38 +271,43 @@ def _less(area: Area, part: Area) -> Area:
 
 
 def _expiring(inventory: Inventory) -> set[str]:
-    """The mounts whose kind is certain to have entries that expire."""
+    """Return the names of the mounts whose kind is certain to have entries that expire."""
     kinds = (inventory.kinds or {}).items()
     return {name for name, kind in kinds if kind in KINDS and KINDS[kind].passing and kind != DYNAMIC}
 
 
 def _is_empty_cubbyhole(name: str, before: Inventory, after: Inventory) -> bool:
-    """Whether an area that is gone was a cubbyhole, which has no entries without tokens that use it."""
-    above = name.rpartition("logical/")[0]
-    if above and above[:-1] not in {area.name for area in after.areas}:
+    """Whether a vanished area was a cubbyhole, which has no entries while no token uses it."""
+    namespace_prefix = name.rpartition("logical/")[0]
+    if namespace_prefix and namespace_prefix[:-1] not in {area.name for area in after.areas}:
         return False
     if before.kinds is not None:
         return before.kinds.get(name) == CUBBYHOLE
     kinds = (after.kinds or {}).items()
-    if known := [each for each, kind in kinds if kind == CUBBYHOLE and each.startswith(f"{above}logical/")]:
-        return name in known
+    cubbyholes = [
+        mount
+        for mount, kind in kinds
+        if kind == CUBBYHOLE and mount.startswith(f"{namespace_prefix}logical/")
+    ]
+    if cubbyholes:
+        return name in cubbyholes
     return not _lasting(before)[name].entries
 
 
 def _values_at_least(before: Inventory, after: Inventory) -> Iterator[AreaChange]:
-    """The values that KV 2 engines lost since an inventory without parts.
+    """Yield a lower bound of the values that each KV 2 engine lost since an inventory without parts.
 
-    A secret that is deleted takes its name and its values along, so half of the lost entries were values.
+    Deleting a secret removes its name and its values, so at least half of the lost entries were values.
     """
     parts = {part.name: part for part in after.parts or ()}
     for change in area_changes(before, after):
         if f"{change.name}/{NAMES}" in parts:
             name = f"{change.name}/{VALUES}"
-            left = parts.get(name, Area(name=name, entries=0, size=0))
+            remaining = parts.get(name, Area(name=name, entries=0, size=0))
             yield AreaChange(
                 name=name,
-                entries_before=left.entries + change.lost // 2,
-                entries_after=left.entries,
-                size_before=left.size + (change.size_before - change.size_after) // 2,
-                size_after=left.size,
+                entries_before=remaining.entries + change.lost // 2,
+                entries_after=remaining.entries,
+                size_before=remaining.size + (change.size_before - change.size_after) // 2,
+                size_after=remaining.size,
             )

@@ -61,10 +61,10 @@ class SnapshotMembers:
     """Receives the members from a TarReader.
 
     Attributes:
-        digests: member name -> SHA-256, of those that have passed.
-        meta: the content of `meta.json`, after it has passed.
+        digests: member name -> SHA-256, of the members read so far.
+        meta: the content of `meta.json`, once it has been read.
         inventory: the reader of `state.bin`.
-        sealed_sums: the content of `SHA256SUMS.sealed`, after it has passed.
+        sealed_sums: the content of `SHA256SUMS.sealed`, once it has been read.
     """
 
     def __init__(
@@ -82,13 +82,13 @@ class SnapshotMembers:
 
     def begin(self, name: str, size: int) -> None:
         """Start a member. Raises ArchiveError if it is not the next one, or too large."""
-        due = MEMBERS[len(self.digests)] if len(self.digests) < len(MEMBERS) else None
+        expected = MEMBERS[len(self.digests)] if len(self.digests) < len(MEMBERS) else None
         if name not in MEMBERS:
             raise ArchiveError(READING, f"the archive contains an unexpected file: {name!r}")
         if name in self.digests:
             raise ArchiveError(READING, f"the archive has {name} twice")
-        if name != due:
-            raise ArchiveError(READING, f"the archive has {name} where {due} belongs")
+        if name != expected:
+            raise ArchiveError(READING, f"the archive has {name} where {expected} belongs")
         if name == STATE and self.meta and size != self.meta.size:
             why = (
                 f"meta.json says that state.bin has {self.meta.size:,} bytes, but the tar header says "
@@ -101,7 +101,7 @@ class SnapshotMembers:
         self._digest = hashlib.sha256()
 
     def take(self, piece: bytes) -> None:
-        """Hash the piece, and parse or keep it."""
+        """Hash the piece. Pass it on if it belongs to `state.bin`, and buffer it otherwise."""
         self._digest.update(piece)
         if self._name == STATE:
             if self._counted:
@@ -112,7 +112,7 @@ class SnapshotMembers:
             self._body += piece
 
     def end(self) -> None:
-        """Check the content of the member."""
+        """Record the digest of the completed member, and check its content."""
         self.digests[self._name] = self._digest.hexdigest()
         body = bytes(self._body)
         self._body.clear()
@@ -144,14 +144,18 @@ def read_meta(body: bytes) -> SnapshotMeta:
         size=meta.size,
         configuration_index=meta.configuration_index,
         servers=tuple(
-            Server(id=s.id, address=s.address, suffrage=SUFFRAGES.get(s.suffrage, str(s.suffrage)))
-            for s in meta.configuration.servers or ()
+            Server(
+                id=server.id,
+                address=server.address,
+                suffrage=SUFFRAGES.get(server.suffrage, str(server.suffrage)),
+            )
+            for server in meta.configuration.servers or ()
         ),
     )
 
 
 def read_sums(body: bytes) -> dict[str, str]:
-    """Decode `SHA256SUMS`: lines of a digest, two spaces, a name, each ended."""
+    """Parse `SHA256SUMS` into digests by name. Each line is a digest, two spaces, a name and a newline."""
     *lines, rest = body.split(b"\n")
     sums: dict[str, str] = {}
     if rest:

@@ -1,6 +1,6 @@
 """Guesses the kind of a mount from the names of its keys, and which of its entries expire by themselves.
 
-The mount table is encrypted, and people choose the names in KV version 1. So a folder such as `revoked/` only
+The mount table is encrypted, and users choose the names in KV version 1. So a folder such as `revoked/` only
 counts as expiring if the rest of the mount looks like the engine that has it.
 """
 
@@ -12,18 +12,25 @@ from functools import lru_cache
 from typing import NamedTuple
 
 UUID = rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-#: The last words of parts' names: values and names of KV 2, and entries that come and go by themselves.
-VALUES, NAMES, PASSING = "values", "names", "passing"
-KV2, CUBBYHOLE, PKI, APPROLE, DYNAMIC = "kv2", "cubbyhole", "pki", "approle", "dynamic"
+#: The last segments of part names: the values and names of KV 2, and transient entries.
+VALUES = "values"
+NAMES = "names"
+PASSING = "passing"
+
+KV2 = "kv2"
+CUBBYHOLE = "cubbyhole"
+PKI = "pki"
+APPROLE = "approle"
+DYNAMIC = "dynamic"
 
 
 class Kind(NamedTuple):
-    """A kind of mount, in words for people."""
+    """How messages describe a kind of mount and its entries."""
 
     name: str
-    #: What stays in it until somebody deletes it.
+    #: The entries that stay until a user deletes them.
     lasting: str
-    #: What expires in it, or is tidied. Its folders are the group of this kind in the patterns below.
+    #: The entries that expire or are tidied. The pattern group named after this kind matches their folders.
     passing: str = ""
 
 
@@ -53,8 +60,9 @@ _OF_LOGIN = re.compile(
     rb"(?P<approle>(?:accessor|secret_id)(?:_local)?/)|(?P<aws>whitelist/identity/|blacklist/roletag/)"
 )
 #: Keys that only PKI, and the AWS auth method, write.
-_OF_PKI, _OF_AWS = "config/legacyMigrationBundleLog", "config/version"
-#: Folders that hold such a key, or a group.
+_OF_PKI = "config/legacyMigrationBundleLog"
+_OF_AWS = "config/version"
+#: Folders that contain a marker key or a group.
 _NESTED = ("config", "oidc_tokens")
 #: All top-level names of some engines. A group begins with a colon.
 _OF_SSH = {":ssh", "salt", "roles", "config", "keys", "public_key"}
@@ -63,60 +71,72 @@ _OF_DYNAMIC = {":dynamic", "config", "role", "roles", "static-role", "static-rol
 _OF_DYNAMIC |= {"checkout", "password", "policy", "roleset", "static-account"}
 _OF_IDENTITY = {"oidc_tokens", "oidc_provider"}
 _KNOWN = {_OF_PKI, _OF_AWS, "role_id", *_OF_SSH, *_OF_TRANSIT, *_OF_DYNAMIC, *_OF_IDENTITY}
-#: After so many looks at other names an engine is taken for KV 1, and the rest is not looked at.
+#: After this many names outside any group, an engine is assumed to be KV 1, and no more keys are inspected.
 _MOST_LOOKS = 64
 
 
 @lru_cache(maxsize=1024)
 def _joined(seen: frozenset[str], name: str) -> frozenset[str]:
-    """Thousands of mounts share a few sets."""
+    """Return `seen` with `name` added. Cached, so that thousands of mounts share a few sets."""
     return seen | {name}
 
 
 class MountKeys:
-    """What the keys of one mount have shown so far."""
+    """Classifies the keys of one mount, and guesses the mount's kind from them."""
 
-    __slots__ = ("_auth", "_looks", "_random", "_seen", "_token", "_tokens")
+    __slots__ = ("_inspected", "_is_auth", "_last_token_folder", "_random_folders", "_seen", "_token_folders")
 
     def __init__(self, *, auth: bool) -> None:
-        self._auth = auth
+        self._is_auth = auth
         #: The groups and the known names. "?" stands for all other names.
         self._seen = frozenset[str]()
-        self._looks = 0
-        #: Folders that may be a token's: the last one, their number, and how many have a random id.
-        self._token = b""
-        self._tokens = self._random = 0
+        self._inspected = 0
+        #: Folders that may belong to a token: the last one, their number, and how many have a random id.
+        self._last_token_folder = b""
+        self._token_folders = 0
+        self._random_folders = 0
 
     def group_of(self, key: bytes, start: int) -> tuple[str, bytes]:
-        """The group of a key whose mount ends at `start`, and the prefix of the keys that share it."""
-        if self._looks >= _MOST_LOOKS and not self._auth:
+        """Record a key, and return its group and the prefix of the keys that share this group.
+
+        `start` is the position in `key` where the mount's prefix ends.
+        """
+        if self._inspected >= _MOST_LOOKS and not self._is_auth:
             return "", key[:start]
-        if folder := (_OF_LOGIN if self._auth else _OF_ENGINE).match(key, start):
+        pattern = _OF_LOGIN if self._is_auth else _OF_ENGINE
+        if folder := pattern.match(key, start):
             group = folder.lastgroup
             self._seen = _joined(self._seen, f":{group}")
-            if group == CUBBYHOLE and (name := folder.group()) != self._token:
-                self._token, self._tokens = name, self._tokens + 1
-                self._random += name not in (name.lower(), name.upper())
+            if group == CUBBYHOLE and (folder_name := folder.group()) != self._last_token_folder:
+                self._last_token_folder = folder_name
+                self._token_folders += 1
+                if folder_name not in (folder_name.lower(), folder_name.upper()):  # mixed case
+                    self._random_folders += 1
             if group is None:  # a key directly in the folder of KV 2
                 return "", b""
-            return "" if group in (KV2, "digest") else group, key[: folder.end()]
+            if group in (KV2, "digest"):
+                group = ""
+            return group, key[: folder.end()]
         path = key[start:].decode("latin-1")
-        word, slash, _ = path.partition("/")
-        known = path if path in _KNOWN else word
-        self._seen = _joined(self._seen, known if known in _KNOWN and word[:1] != ":" else "?")
-        self._looks += 1
-        end = start + len(word) + 1
-        if word in _NESTED:
+        first_segment, slash, _ = path.partition("/")
+        name = path if path in _KNOWN else first_segment
+        is_known = name in _KNOWN and first_segment[:1] != ":"
+        self._seen = _joined(self._seen, name if is_known else "?")
+        self._inspected += 1
+        end = start + len(first_segment) + 1
+        if first_segment in _NESTED:
             return "", key[: key.find(b"/", end) + 1]
         return "", key[:end] if slash else b""
 
     @property
     def kind(self) -> str:
-        """One of `KINDS`, or empty. Only `find_cubbyhole` tells a cubbyhole."""
+        """The guessed kind: a key of `MOUNT_KINDS`, or empty. Only `find_cubbyhole` detects a cubbyhole."""
         seen = self._seen
-        if self._auth:
-            return APPROLE if seen & {":approle", "role_id"} else "aws" if seen & {":aws", _OF_AWS} else ""
-        found = {
+        if self._is_auth:
+            if seen & {":approle", "role_id"}:
+                return APPROLE
+            return "aws" if seen & {":aws", _OF_AWS} else ""
+        candidates = {
             KV2: bool(seen & {":values", ":names"}),
             PKI: _OF_PKI in seen,
             "identity": seen >= _OF_IDENTITY,
@@ -124,16 +144,16 @@ class MountKeys:
             DYNAMIC: {":dynamic", "config"} <= seen <= _OF_DYNAMIC,
             "transit": {"policy", "archive"} <= seen <= _OF_TRANSIT,
         }
-        return next((kind for kind, fits in found.items() if fits), "")
+        return next((kind for kind, matches in candidates.items() if matches), "")
 
     def may_be_cubbyhole(self, tokens: int) -> bool:
-        """Whether it has only folders with random ids, for at most so many tokens."""
+        """Whether the mount has only token folders, mostly with random ids, and at most `token_count`."""
         only_ids = self._seen <= {":cubbyhole", ":digest"}
-        return only_ids and 2 * self._random > self._tokens and self._tokens <= tokens
+        return only_ids and 2 * self._random_folders > self._token_folders and self._token_folders <= tokens
 
 
 def find_cubbyhole(mounts: Mapping[str, MountKeys], local: Collection[str], tokens: int) -> str:
-    """The name of one namespace's cubbyhole. Empty in doubt.
+    """Return the name of a namespace's cubbyhole mount, or "" if it cannot be identified.
 
     Args:
         mounts: the namespace's mounts that have entries, by name.
@@ -142,10 +162,10 @@ def find_cubbyhole(mounts: Mapping[str, MountKeys], local: Collection[str], toke
     """
     if len(local) == 1:
         return next(iter(local))
-    fitting = [
+    candidates = [
         name
         for name, keys in mounts.items()
         if (name in local or not local) and keys.may_be_cubbyhole(tokens)
     ]
-    fitting = fitting or [name for name in local if name not in mounts]
-    return fitting[0] if len(fitting) == 1 else ""
+    candidates = candidates or [name for name in local if name not in mounts]
+    return candidates[0] if len(candidates) == 1 else ""

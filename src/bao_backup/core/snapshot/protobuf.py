@@ -7,7 +7,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-_VARINT, _FIXED64, _BYTES, _FIXED32 = 0, 1, 2, 5
+_VARINT = 0
+_FIXED64 = 1
+_BYTES = 2
+_FIXED32 = 5
 _LONGEST_VARINT = 10
 
 
@@ -19,7 +22,7 @@ Fields = dict[int, list[int | bytes]]
 
 
 def read_message(data: bytes) -> Fields:
-    """The fields of a message by number, each with its values in order. Raises NotProtobufError."""
+    """Parse a message into its fields by number, each with its values in order. Raises NotProtobufError."""
     fields: Fields = {}
     for number, value in _read_fields(data):
         fields.setdefault(number, []).append(value)
@@ -27,13 +30,13 @@ def read_message(data: bytes) -> Fields:
 
 
 def bytes_field(fields: Fields, number: int) -> bytes:
-    """The last value of a bytes, string or message field. Empty if it is missing or has another type."""
+    """Return the last value of a bytes, string or message field. Empty if missing or of another type."""
     value = fields.get(number, [b""])[-1]
     return value if isinstance(value, bytes) else b""
 
 
 def number_field(fields: Fields, number: int) -> int:
-    """The last value of an integer field. 0 if it is missing or has another type."""
+    """Return the last value of an integer field. 0 if it is missing or has another type."""
     value = fields.get(number, [0])[-1]
     return value if isinstance(value, int) else 0
 
@@ -42,7 +45,8 @@ def _read_fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
     position = 0
     while position < len(data):
         tag, position = _read_varint(data, position)
-        number, wire_type = tag >> 3, tag & 7
+        number = tag >> 3
+        wire_type = tag & 7
         if not number:
             raise NotProtobufError("a field has the number 0")
         if wire_type == _VARINT:
@@ -64,7 +68,7 @@ def _read_fields(data: bytes) -> Iterator[tuple[int, int | bytes]]:
 
 
 def _read_varint(data: bytes, position: int) -> tuple[int, int]:
-    if position < len(data) and data[position] < 128:  # most are that short
+    if position < len(data) and data[position] < 128:  # fast path: most varints are one byte
         return data[position], position + 1
     number = 0
     for index, byte in enumerate(data[position : position + _LONGEST_VARINT]):

@@ -27,9 +27,9 @@ from bao_backup.core.snapshot.tar import READING, TarReader
 
 GZIP_MAGIC = b"\x1f\x8b"
 GZIP = 31
-#: For callers that keep what one piece unpacks to, or that need only the beginning.
+#: The input size for callers that buffer the output of each step, or that need only the beginning.
 INPUT_SIZE = 32 << 10
-#: The most bytes that are inflated at once. Twice as many are room for what they usually unpack to.
+#: The maximum input of one decompression step. Its output usually fits into twice as many bytes.
 STEP = 256 << 10
 #: A gzip header without flags, and a first block that is stored (RFC 1951, 3.2.3): OpenBao 2.6 and later.
 #: Only these go to ISA-L, which accepts wrong flags and Huffman codes that zlib refuses
@@ -41,19 +41,19 @@ HEADER_LIMIT = 1 << 20
 #: Encrypted values do not compress, so a real archive unpacks to a few times its size. Deflate reaches 1,032
 #: times: a small object in the bucket would keep a run busy for hours.
 UNPACKED_RATIO = 100
-#: Bytes that may be unpacked before the ratio counts.
+#: Bytes that may be decompressed before the ratio limit applies.
 UNPACKED_FREELY = 64 << 20
 
 
 class Digest(Protocol):
-    """A running SHA-256, as hashlib's."""
+    """An incremental SHA-256, with hashlib's interface."""
 
     def update(self, chunk: bytes, /) -> None:
         """Add the next bytes."""
         ...
 
     def hexdigest(self) -> str:
-        """The digest of all bytes."""
+        """Return the digest of all bytes."""
         ...
 
 
@@ -94,12 +94,12 @@ class ArchiveReader:
 
     @property
     def meta(self) -> SnapshotMeta | None:
-        """`meta.json`, after it has passed."""
+        """`meta.json`, once it has been read."""
         return self._members.meta
 
     @property
     def key_generation(self) -> str:
-        """The key generation of the inventory, available as soon as it has passed."""
+        """The key generation of the inventory, available as soon as its record has been read."""
         return self._members.inventory.key_generation
 
     @property
@@ -109,7 +109,7 @@ class ArchiveReader:
 
     @property
     def sealed_sums(self) -> bytes:
-        """`SHA256SUMS.sealed`, after it has passed. With the seal's key, it proves the archive's origin."""
+        """`SHA256SUMS.sealed`, once it has been read. With the seal key, it authenticates the archive."""
         return self._members.sealed_sums
 
     def feed(self, chunk: bytes) -> None:
@@ -118,7 +118,7 @@ class ArchiveReader:
             pass
 
     def feed_in_steps(self, chunk: bytes, step: int) -> Iterator[None]:
-        """As `feed`, with a pause whenever at most twice `step` bytes are unpacked. Run it to its end."""
+        """Like `feed`, but yield after at most `2 * step` decompressed bytes. The caller must exhaust it."""
         if self._failure:
             raise self._failure
         try:
@@ -150,13 +150,14 @@ class ArchiveReader:
     def _feed(self, chunk: bytes, step: int) -> Iterator[None]:
         self.size += len(chunk)
         self._digest.update(chunk)
-        if len(earlier := self._first) < BEGINNING_SIZE:
-            self._first += chunk[: BEGINNING_SIZE - len(earlier)]
+        earlier_bytes = self._first
+        if len(earlier_bytes) < BEGINNING_SIZE:
+            self._first += chunk[: BEGINNING_SIZE - len(earlier_bytes)]
             if not GZIP_MAGIC.startswith(self._first[: len(GZIP_MAGIC)]):
                 raise ArchiveError(READING, "the data is not gzip")
             if UNCOMPRESSED.match(self._first):
                 self._gzip = igzip_lib.IgzipDecompressor(igzip_lib.DECOMP_GZIP)
-                chunk = earlier + chunk
+                chunk = earlier_bytes + chunk
         view = memoryview(chunk)
         for start in range(0, len(chunk), step):
             if self._gzip.eof:
@@ -166,8 +167,8 @@ class ArchiveReader:
             raise ArchiveError(READING, f"nothing can be unpacked from the first {HEADER_LIMIT:,} bytes")
 
     def _unpack(self, packed: memoryview | bytes, limit: int) -> Iterator[None]:
-        more = True
-        while more:
+        has_more_output = True
+        while has_more_output:
             try:
                 data = self._gzip.decompress(packed, limit)
             except (zlib.error, igzip_lib.error) as error:  # type: ignore[misc]  # its stub is wrong
@@ -179,8 +180,8 @@ class ArchiveReader:
                 raise ArchiveError(READING, why)
             self._tar.feed(data)
             yield
-            more = len(data) == limit and not self._gzip.eof
-            packed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L keeps the rest by itself
+            has_more_output = len(data) == limit and not self._gzip.eof
+            packed = getattr(self._gzip, "unconsumed_tail", b"")  # ISA-L buffers the rest itself
         if self._gzip.unused_data:
             raise ArchiveError(READING, "there is extra data after the gzip stream")
         if self._gzip.eof:
@@ -188,15 +189,19 @@ class ArchiveReader:
 
 
 def read_beginning(chunks: Iterator[bytes]) -> tuple[list[bytes], SnapshotMeta | None]:
-    """Take chunks until `meta.json` has passed. Returns them, and None for a stream that is no archive."""
-    reader, taken = ArchiveReader(counted=False), []
+    """Read chunks until `meta.json` is parsed, and return the consumed chunks and the metadata.
+
+    The metadata is None if the stream is not an archive.
+    """
+    reader = ArchiveReader(counted=False)
+    consumed = []
     for chunk in chunks:
-        taken.append(chunk)
+        consumed.append(chunk)
         for start in range(0, len(chunk), INPUT_SIZE):
             try:
                 reader.feed(chunk[start : start + INPUT_SIZE])
             except ArchiveError:
-                return taken, reader.meta
+                return consumed, reader.meta
             if reader.meta is not None:
-                return taken, reader.meta
-    return taken, None
+                return consumed, reader.meta
+    return consumed, None

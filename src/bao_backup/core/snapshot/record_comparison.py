@@ -5,9 +5,8 @@ the backup, but not in the data from before the restore, is a witness: a server 
 data of the backup, or of one taken near it. The reverse is also true. A witness that is gone proves nothing:
 it may have expired, or a client wrote it again (docs/decisions/0017-evidence-of-a-restore.md).
 
-The records that a server writes or deletes by itself, told by their keys.
-
-No list of them is complete. A record that is not listed here counts as a client's.
+Records that a server writes or deletes by itself are recognised by their keys, and do not count as
+differences. No list of them is complete: a record that is not listed here is attributed to a client.
 """
 
 from __future__ import annotations
@@ -19,11 +18,11 @@ from enum import StrEnum
 from bao_backup.core.snapshot.records import Record
 from bao_backup.core.values import Value
 
-#: So many changed records, or a tenth of the backup if that is more, may be the work of clients. More look
-#: like another backup.
+#: Up to this many changed records, or a tenth of the backup if that is more, are attributed to clients. More
+#: suggest another backup.
 FEW_CHANGES = 20
 
-#: The prefixes of a server's own records, in the root namespace and in each other one.
+#: The prefixes of server-managed records, in every namespace.
 OWN_RECORDS = (
     b"core/leader/",
     b"core/cluster/feature-flags",
@@ -48,7 +47,7 @@ _NAMESPACE = rb"(?:namespaces/[^/]+/)?"
 _MOUNT = rb"(?:logical|auth)/[^/]+/"
 _CUBBYHOLE = rb"(?:[0-9A-Za-z]{24}|h?[0-9a-f]{40}|h?[0-9a-f]{64})/"
 _UUID = rb"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-#: Own records in a mount. They match by their exact form: an unversioned KV engine may have such folders.
+#: Server-managed records in a mount. The patterns are strict: a KV 1 engine may have folders of these names.
 _OWN_IN_MOUNT = (
     _CUBBYHOLE,  # also a wrapped response
     rb"wal/%b$" % _UUID,  # unfinished changes in other systems
@@ -79,10 +78,10 @@ class DataOrigin(StrEnum):
 
 
 class RecordComparison(Value, frozen=True, kw_only=True):
-    """The numbers of records of each side that a server has unchanged.
+    """How many records a server shares with a backup, and with its own data from before the restore.
 
     A difference is a record that is missing or different on one side. Records that a server changes by itself
-    (`is_own_record`) do not count.
+    (`is_server_managed`) do not count.
     """
 
     #: Records of the backup, and those of them that the server has.
@@ -91,7 +90,7 @@ class RecordComparison(Value, frozen=True, kw_only=True):
     #: Differences between server and backup, and the records of the backup that the server does not have.
     backup_differences: int = 0
     backup_missing: int = 0
-    #: Those of the missing records whose key is gone, too. The others were written again.
+    #: The missing records whose key is gone, too. The others were overwritten.
     backup_lost: int = 0
     #: Encrypted records of the backup that the server has. Another cluster has none.
     backup_encrypted_held: int = 0
@@ -112,10 +111,11 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
     @property
     def origin(self) -> DataOrigin:
-        """The origin of the server's data, by the records alone.
+        """The origin of the server's data, based on the records alone.
 
-        One witness rules out the other side. With the data from before ruled out, or further away, a few
-        changes are the work of clients. Without the data from before, all records must be equal.
+        One witness rules out the other side. If the pre-restore data is ruled out, or differs more than the
+        backup does, a few changes are attributed to clients. Without the pre-restore data, all records must
+        be equal.
         """
         if self.before_witnesses_held:
             return DataOrigin.UNKNOWN if self.backup_witnesses_held else DataOrigin.BEFORE
@@ -134,7 +134,7 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
     @property
     def much_changed(self) -> bool:
-        """Whether more than a few records were written again, or deleted without a new one in their place.
+        """Whether more than a few records were overwritten, or deleted without a replacement.
 
         A versioned secret drops its oldest record for each new one.
         """
@@ -143,7 +143,7 @@ class RecordComparison(Value, frozen=True, kw_only=True):
 
     @property
     def why_unknown(self) -> str:
-        """Why the origin is unknown, for people."""
+        """A message that explains why the origin is unknown."""
         if self.before_witnesses_held:
             return (
                 "it has records of both the backup and the previous data, like a backup taken between the two"
@@ -157,26 +157,27 @@ class RecordComparison(Value, frozen=True, kw_only=True):
         return "every record that distinguished the backup from the previous data has changed since"
 
     def describe(self) -> str:
-        """The figures for people: "131 of the 132 records of the backup; the server itself changed ...".
+        """Format the counts: "131 of the 132 records of the backup; the server itself changed ...".
 
-        The data from before is only mentioned if records of the backup are missing for no known reason.
+        The pre-restore data is only mentioned if records of the backup are missing for no known reason.
         """
-        held = f"{self.backup_held:,} of the {_records(self.backup)} of the backup"
+        summary = f"{self.backup_held:,} of the {_records(self.backup)} of the backup"
         if self.origin is DataOrigin.BACKUP and not self.backup_missing:
-            others = self.backup - self.backup_held
-            if not others:
+            changed_count = self.backup - self.backup_held
+            if not changed_count:
                 return "all records of the backup"
-            return f"{held}; the server itself changed the other {'one' if others == 1 else f'{others:,}'}"
+            changed_count = "one" if changed_count == 1 else f"{changed_count:,}"
+            return f"{summary}; the server itself changed the other {changed_count}"
         if not self.with_before:
-            return f"{held}, and {_records(self.backup_differences)} that differ"
+            return f"{summary}, and {_records(self.backup_differences)} that differ"
         if not self.before_witnesses:
-            return held
-        number = f"{self.before_witnesses_held:,}" if self.before_witnesses_held else "none"
-        return f"{held}, and {number} of the {self.before_witnesses:,} that only the previous data has"
+            return summary
+        held = f"{self.before_witnesses_held:,}" if self.before_witnesses_held else "none"
+        return f"{summary}, and {held} of the {self.before_witnesses:,} that only the previous data has"
 
     @property
     def doubt(self) -> str:
-        """Why the data may differ from the backup's. Empty if there is no doubt."""
+        """A warning that the data may differ from the backup's. Empty if no record is missing."""
         if not self.backup_missing:
             return ""
         return (
@@ -193,14 +194,14 @@ def _records(count: int) -> str:
 def compare_records(
     server: Iterable[Record], backup: Iterable[Record], before: Iterable[Record] | None = None
 ) -> RecordComparison:
-    """Go once through all streams, which are sorted by key. Keeps one record of each in memory.
+    """Compare streams that are sorted by key, in one pass. Keeps one record of each in memory.
 
     Args:
-        server: the present records of the server.
+        server: the current records of the server.
         backup: the records of the restored backup.
         before: the records from before the restore, if they are known.
 
-    Raises what the streams raise.
+    Errors from the streams propagate.
     """
     tally = _Tally(with_before=before is not None)
     for row in _merge(iter(server), iter(backup), iter(before or ())):
@@ -209,7 +210,7 @@ def compare_records(
 
 
 class _Tally:
-    """The counts of a comparison."""
+    """Accumulates the counts of a `RecordComparison`."""
 
     def __init__(self, *, with_before: bool) -> None:
         self._with_before = with_before
@@ -220,31 +221,35 @@ class _Tally:
         self._before_witnesses = [0, 0]
 
     def count(self, server: Record | None, backup: Record | None, before: Record | None) -> None:
-        """Count the records of one key, on each side the record or None."""
+        """Count one key. Each argument is that side's record, or None if it does not have the key."""
         record = server or backup or before
-        is_backups, is_befores = _same(server, backup), _same(server, before)
-        # Most records are equal everywhere, and need no look at their key.
-        differs = not is_backups or (self._with_before and not is_befores)
-        own = differs and record is not None and is_own_record(record.key)
+        matches_backup = _same(server, backup)
+        matches_before = _same(server, before)
+        # Most records are equal on all sides, so their key need not be classified.
+        differs = not matches_backup or (self._with_before and not matches_before)
+        server_managed = differs and record is not None and is_own_record(record.key)
         self._backup += backup is not None
-        self._held += backup is not None and is_backups
-        self._backup_differences += not is_backups and not own and (server or backup) is not None
-        self._missing += not is_backups and not own and backup is not None
-        self._lost += server is None and not own and backup is not None
-        self._encrypted_held += backup is not None and is_backups and backup.encrypted
+        self._held += backup is not None and matches_backup
+        self._encrypted_held += backup is not None and matches_backup and backup.encrypted
+        if not matches_backup and not server_managed:
+            self._backup_differences += (server or backup) is not None
+            if backup is not None:
+                self._missing += 1
+                self._lost += server is None
         if backup is not None and is_lasting_record(backup.key):
             self._lasting += 1
-            self._lasting_held += is_backups
+            self._lasting_held += matches_backup
             self._lasting_lost += server is None
         if not self._with_before:
             return
-        self._before_differences += not is_befores and not own and (server or before) is not None
+        if not matches_before and not server_managed:
+            self._before_differences += (server or before) is not None
         if not _same(backup, before):
-            _count_witness(self._backup_witnesses, backup, held=is_backups)
-            _count_witness(self._before_witnesses, before, held=is_befores)
+            _count_witness(self._backup_witnesses, backup, held=matches_backup)
+            _count_witness(self._before_witnesses, before, held=matches_before)
 
     def finish(self) -> RecordComparison:
-        """The counts."""
+        """Return the accumulated counts."""
         return RecordComparison(
             backup=self._backup,
             backup_held=self._held,
@@ -265,6 +270,7 @@ class _Tally:
 
 
 def _count_witness(counts: list[int], record: Record | None, *, held: bool) -> None:
+    """Add an encrypted record to `counts`, which is [witnesses, witnesses that the server has]."""
     if record is not None and record.encrypted:
         counts[0] += 1
         counts[1] += held
@@ -277,15 +283,15 @@ def _same(one: Record | None, other: Record | None) -> bool:
 def _merge(
     server: Iterator[Record], backup: Iterator[Record], before: Iterator[Record]
 ) -> Iterator[tuple[Record | None, Record | None, Record | None]]:
-    """The records of each key, in the order of keys; None where a stream does not have the key."""
+    """Yield the three records of each key, in key order; None where a stream does not have the key."""
     streams = (server, backup, before)
     heads = [next(stream, None) for stream in streams]
     while keys := [head.key for head in heads if head is not None]:
         key = min(keys)
         row = [head if head is not None and head.key == key else None for head in heads]
-        for number, head in enumerate(row):
+        for index, head in enumerate(row):
             if head is not None:
-                heads[number] = next(streams[number], None)
+                heads[index] = next(streams[index], None)
         yield row[0], row[1], row[2]
 
 
@@ -295,8 +301,8 @@ def is_own_record(key: bytes) -> bool:
 
 
 _IN_MOUNT = re.compile(_NAMESPACE + _MOUNT + rb"(.+)", re.DOTALL)
-#: Paths that a server deletes by itself within minutes after it became active: what has expired, and what an
-#: upgrade writes elsewhere. Wider than `_OWN_IN_MOUNT`, since a lost lasting record fails a drill.
+#: Paths that a server deletes by itself within minutes of becoming active: expired entries, and those that an
+#: upgrade moves. Broader than `_SERVER_MANAGED_IN_MOUNT`, since a lost lasting record fails a drill.
 _DELETED_BY_SERVER = re.compile(
     _CUBBYHOLE + rb"|wal/"
     rb"|(?:secret_id|accessor)(?:_local)?/"
@@ -308,6 +314,6 @@ _DELETED_BY_SERVER = re.compile(
 
 
 def is_lasting_record(key: bytes) -> bool:
-    """Whether it belongs to a secret engine or a login method, and stays until somebody deletes it."""
-    found = _IN_MOUNT.match(key)
-    return found is not None and _DELETED_BY_SERVER.match(found[1]) is None
+    """Whether the record belongs to a secrets engine or auth method, and stays until a user deletes it."""
+    match = _IN_MOUNT.match(key)
+    return match is not None and _DELETED_BY_SERVER.match(match[1]) is None

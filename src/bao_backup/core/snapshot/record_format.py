@@ -1,4 +1,4 @@
-"""The records of `state.bin`.
+"""The wire format of the records in `state.bin`.
 
 `state.bin` is records, each a protobuf varint length and a message {1: key, 2: value}
 (`physical/raft/fsm.go` of OpenBao and Vault). Keys are readable; most values are encrypted by
@@ -26,14 +26,14 @@ ENCRYPTED_SIZE = 33
 
 
 def not_a_record() -> ArchiveError:
-    """The error for bytes that are not a record."""
+    """Return the error for bytes that are not a record."""
     return ArchiveError(READING, "state.bin has data that is not a record")
 
 
 def read_varint(data: bytes, position: int) -> tuple[int, int]:
-    """Read the varint at `position`: the number, and where it ends.
+    """Decode the varint at `position`, and return its value and the position after it.
 
-    Raises ArchiveError for a number above RECORD_LIMIT, and IndexError if more bytes are needed.
+    Raises ArchiveError for a value above MAX_RECORD_BYTES, and IndexError if more bytes are needed.
     """
     number = 0
     for shift in (0, 7, 14, 21, 28):
@@ -46,9 +46,9 @@ def read_varint(data: bytes, position: int) -> tuple[int, int]:
 
 
 def is_encrypted(data: bytes, value: int, length: int) -> bool:
-    """Whether the value at `value` has the barrier's form.
+    """Whether the value that begins at `start` has the format of barrier ciphertext.
 
-    Plain values are few (seal-wrapped keys, locks). A term above 2^24 would need a rotation every
-    minute for thirty years, so a first byte that is not zero tells them apart.
+    Few values do not (seal-wrapped keys, locks). A non-zero first byte identifies them: a term above 2^24
+    would need a rotation every minute for thirty years.
     """
     return length >= ENCRYPTED_SIZE and data[value] == 0 and data[value + TERM_SIZE] in {1, 2}

@@ -27,7 +27,7 @@ from bao_backup.core.snapshot.tar import READING
 STEP = 128 << 10
 #: The size of the BLAKE2b digests in bytes.
 DIGEST_SIZE = 16
-#: A value of up to so many bytes is its own digest: comparing it is much faster than hashing it.
+#: A value up to this size serves as its own digest: comparing it is much faster than hashing it.
 SMALL = 512 << 10
 #: Length, tag and length, each varint at most five bytes, and the longest key.
 _HEAD_LIMIT = KEY_LIMIT + 32
@@ -46,7 +46,7 @@ class Record(NamedTuple):
 
 
 class _NoDigest:
-    """Saves the SHA-256 of the whole archive, which nothing here is compared with."""
+    """A no-op digest that skips the SHA-256 of the whole archive, which is not needed here."""
 
     def update(self, chunk: bytes, /) -> None:
         pass
@@ -56,7 +56,7 @@ class _NoDigest:
 
 
 class _SmallValue(bytearray):
-    """Collects a value through the methods of a hash."""
+    """A buffer with the interface of a hash, whose digest is the value itself."""
 
     update = bytearray.extend
 
@@ -65,7 +65,7 @@ class _SmallValue(bytearray):
 
 
 def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
-    """The records of a complete snapshot archive, read from its chunks.
+    """Yield the records of a complete snapshot archive, read from its chunks.
 
     The archive is verified at the same time: after the last record, the snapshot is known to be complete.
     Raises ArchiveError for an invalid archive, and for invalid or unsorted records.
@@ -80,11 +80,11 @@ def read_records(chunks: Iterable[bytes]) -> Iterator[Record]:
 
 
 class RecordParser:
-    """Parses `state.bin` in pieces of any size. `take` returns the complete records."""
+    """Parses `state.bin` in pieces of any size. `drain` returns the complete records."""
 
     def __init__(self) -> None:
         self._ready: list[Record] = []
-        #: The beginning of a record whose head is not complete.
+        #: The beginning of a record whose header is incomplete.
         self._held = b""
         self._key = self._last = b""
         self._size = 0
@@ -104,19 +104,20 @@ class RecordParser:
                 return
             self._complete()
         if self._held:
-            data, position = self._held + data[position:], 0
+            data = self._held + data[position:]
+            position = 0
             self._held = b""
         while position < len(data):
-            head = self._read_head(data, position)
-            if head is None:
+            value_start = self._read_head(data, position)
+            if value_start is None:
                 self._held = bytes(data[position:])
                 if len(self._held) > _HEAD_LIMIT:
                     raise not_a_record()
                 return
-            value = data[head : head + self._left]
+            value = data[value_start : value_start + self._left]
             self._digest.update(value)
             self._left -= len(value)
-            position = head + len(value)
+            position = value_start + len(value)
             if not self._left:
                 self._complete()
 
@@ -131,36 +132,38 @@ class RecordParser:
             raise ArchiveError(READING, "state.bin ends inside a record")
 
     def _read_head(self, data: bytes, start: int) -> int | None:
-        """Read lengths and key of the record at `start`: where its value begins; None: more is needed."""
+        """Parse the lengths and the key of the record at `start`, and return where its value begins.
+
+        Returns None if more bytes are needed.
+        """
         try:
             length, position = read_varint(data, start)
-            stop = position + length
+            record_end = position + length
             if data[position] != KEY_TAG:
                 raise not_a_record()
-            key_size, key = read_varint(data, position + 1)
-            value = key + key_size
-            if not 0 < key_size <= KEY_LIMIT or value > stop:
+            key_size, key_start = read_varint(data, position + 1)
+            key_end = key_start + key_size
+            if not 0 < key_size <= KEY_LIMIT or key_end > record_end:
                 raise not_a_record()
-            if len(data) < value:
+            if len(data) < key_end:
                 return None
             size = 0
-            if value < stop:
-                if data[value] != VALUE_TAG:
+            value_start = key_end
+            if key_end < record_end:
+                if data[key_end] != VALUE_TAG:
                     raise not_a_record()
-                size, begin = read_varint(data, value + 1)
-                if begin + size != stop:
+                size, value_start = read_varint(data, key_end + 1)
+                if value_start + size != record_end:
                     raise not_a_record()
-                if len(data) < begin + min(size, TERM_SIZE + 1):
+                if len(data) < value_start + min(size, TERM_SIZE + 1):
                     return None
-                self._key, value = data[key:value], begin
-            else:
-                self._key = data[key:value]
+            self._key = data[key_start:key_end]
         except IndexError:
             return None
         self._size = self._left = size
         self._digest = _SmallValue() if size <= SMALL else hashlib.blake2b(digest_size=DIGEST_SIZE)
-        self._encrypted = is_encrypted(data, value, size)
-        return value
+        self._encrypted = is_encrypted(data, value_start, size)
+        return value_start
 
     def _complete(self) -> None:
         if self._key <= self._last:

@@ -1,7 +1,7 @@
 """Reads seal blobs: data that a seal encrypted, with the name of the key in clear text. Needs no key.
 
 A seal blob is the protobuf message BlobInfo of `go-kms-wrapping`. The root key, recovery keys and
-`SHA256SUMS.sealed` are stored so. Vault may put several into one value, one for each seal
+`SHA256SUMS.sealed` are stored this way. Vault may put several into one value, one for each seal
 (`vault/seal_wrapped_value.go`).
 """
 
@@ -13,7 +13,7 @@ from bao_backup.core.values import Value
 #: Vault writes this, then 4 bytes with the length of the message, before a value for several seals.
 MULTIPLE_HEADER = b"multiwrapvalue:1"
 _LENGTH_SIZE = 4
-#: Names of keys are shown to people: what is longer, or not printable, is not one.
+#: Key ids are shown to users, so one that is longer or not printable is dropped.
 _KEY_ID_LIMIT = 1024
 
 
@@ -30,7 +30,7 @@ class SealBlob(Value, frozen=True, kw_only=True):
 
 
 def read_seal_blobs(value: bytes) -> tuple[SealBlob, ...]:
-    """The blobs in a stored value, one for each seal that can open it. Empty if there is none."""
+    """Parse the blobs in a stored value, one for each seal that can open it. Empty if there is none."""
     try:
         if not value.startswith(MULTIPLE_HEADER):
             blob = _read_blob(value)
@@ -43,14 +43,16 @@ def read_seal_blobs(value: bytes) -> tuple[SealBlob, ...]:
 
 
 def _read_blob(data: bytes) -> SealBlob | None:
-    """One BlobInfo {1: cipher text, 2: nonce, 5: key information {3: key id, 5: wrapped key}}."""
+    """Parse one BlobInfo {1: ciphertext, 2: nonce, 5: key information {3: key id, 5: wrapped key}}."""
     fields = read_message(data)
-    # Some versions store the nonce apart, others at the head of the cipher text.
+    # Some versions store the nonce separately, others at the start of the ciphertext.
     ciphertext = bytes_field(fields, 2) + bytes_field(fields, 1)
     if not ciphertext or number_field(fields, 1):
         return None
-    key = read_message(bytes_field(fields, 5))
-    return SealBlob(ciphertext=ciphertext, key_id=_name(bytes_field(key, 3)), wrapped_key=bytes_field(key, 5))
+    key_info = read_message(bytes_field(fields, 5))
+    return SealBlob(
+        ciphertext=ciphertext, key_id=_name(bytes_field(key_info, 3)), wrapped_key=bytes_field(key_info, 5)
+    )
 
 
 def _name(raw: bytes) -> str:

@@ -17,7 +17,7 @@ BLOCK = 512
 ZEROS = bytes(BLOCK)
 #: Go writes a few dozen bytes.
 PAX_LIMIT = 16 << 10
-#: Zeros at the end: two blocks are due; some writers fill up to 10 KiB.
+#: The trailer is zeros: two blocks are required; some writers pad to 10 KiB.
 END_LIMIT = 1 << 20
 SIZE_LIMIT = 1 << 63
 #: PAX keywords that change neither a member's name nor its content.
@@ -28,19 +28,19 @@ class Members(Protocol):
     """Receives the members of an archive. Each method may raise ArchiveError."""
 
     def begin(self, name: str, size: int) -> None:
-        """A regular file starts."""
+        """Start a regular file."""
         ...
 
     def take(self, piece: bytes) -> None:
-        """The next bytes of its body."""
+        """Receive the next bytes of the file."""
         ...
 
     def end(self) -> None:
-        """The file is complete."""
+        """Finish the file."""
         ...
 
     def close(self) -> None:
-        """The archive is complete."""
+        """Finish the archive."""
         ...
 
 
@@ -48,8 +48,8 @@ class TarReader:
     """Parses a tar stream, and passes its content to `members`. Raises ArchiveError for a wrong format.
 
     Attributes:
-        place: the position in the archive, for messages: "inside state.bin".
-        ended: whether the two end blocks have passed.
+        location: the position in the archive, for messages: "inside state.bin".
+        ended: whether the two end blocks have been read.
     """
 
     def __init__(self, members: Members) -> None:
@@ -175,6 +175,7 @@ class TarReader:
         return len(data)
 
     def _gather(self, data: bytes, position: int, size: int) -> int:
+        """Buffer bytes from `position` on until the buffer has `size` bytes. Return the new position."""
         piece = data[position : position + size - len(self._gathered)]
         self._gathered += piece
         return position + len(piece)
@@ -182,15 +183,15 @@ class TarReader:
 
 def check_header(block: bytes, place: str) -> None:
     """Raise ArchiveError for a header with a wrong checksum or format."""
-    stated = read_octal(block[148:156])
-    if stated != sum(block) - sum(block[148:156]) + 8 * ord(" "):
+    checksum = read_octal(block[148:156])
+    if checksum != sum(block) - sum(block[148:156]) + 8 * ord(" "):
         raise ArchiveError(READING, f"the tar header {place} has a wrong checksum")
     if block[257:265] not in {b"ustar\x0000", b"ustar  \x00"}:
         raise ArchiveError(READING, f"the tar header {place} is not in ustar format")
 
 
 def read_name(block: bytes) -> str:
-    """The member's name; a path's prefix field must be empty, as no member needs it."""
+    """Return the member's name. The header's prefix field must be empty, as no member needs it."""
     name, _, rest = block[:100].partition(b"\0")
     if any(rest) or any(block[345:]):
         raise ArchiveError(READING, "a tar header has bytes where zeros belong")
@@ -204,7 +205,7 @@ def read_octal(field: bytes) -> int | None:
 
 
 def read_size(field: bytes) -> int:
-    """A member's size: octal, or GNU's big-endian binary with the highest bit set."""
+    """Parse a member's size: octal, or GNU's big-endian binary with the highest bit set."""
     size = int.from_bytes(field, "big") - (0x80 << 88) if field[0] & 0x80 else read_octal(field)
     if size is None or size >= SIZE_LIMIT:
         raise ArchiveError(READING, "a tar header has an invalid size")
@@ -212,7 +213,7 @@ def read_size(field: bytes) -> int:
 
 
 def read_pax_size(body: bytes) -> int | None:
-    """The `size` of a PAX header, whose records are "LENGTH KEYWORD=VALUE" and a line end."""
+    """Return the `size` in a PAX header, if any. Its records are "LENGTH KEYWORD=VALUE" and a newline."""
     size = None
     while body:
         length, _, _ = body[:6].partition(b" ")

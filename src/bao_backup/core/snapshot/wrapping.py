@@ -1,4 +1,4 @@
-"""Recognises, by its first bytes, a snapshot that another program packed, and the commands that unpack it."""
+"""Detects from its first bytes how another program wrapped a snapshot, and builds the unpack command."""
 
 from __future__ import annotations
 
@@ -15,13 +15,13 @@ from bao_backup.core.snapshot.members import MEMBERS, STATE
 from bao_backup.core.snapshot.reader import GZIP, GZIP_MAGIC
 from bao_backup.core.snapshot.tar import BLOCK, ZEROS, check_header, read_size
 
-#: How many bytes of a file, and of each layer inside it, are looked at.
+#: How many bytes of a file, and of each layer inside it, are inspected.
 HEAD_SIZE = 1 << 20
 _DEEPEST = 6
 _STEP = 256
 #: Consul's state begins with this header in MessagePack (`agent/consul/fsm/snapshot.go`).
 _CONSUL = b"\x81\xa9LastIndex"
-#: Names of files that scripts store beside a snapshot.
+#: Names of files that scripts store next to a snapshot.
 SIDECAR = re.compile(r"\.(json|ya?ml|hcl|txt|log|md5|sha\d*(sum)?|sig|sh)$|(^|/)\.[^/]*$|/$", re.IGNORECASE)
 _PAX_PATH = re.compile(rb"^\d+ path=(.*)$", re.MULTILINE)
 _ZIP_ENTRY = re.compile(rb"PK\x03\x04.{22}(..)..", re.DOTALL)
@@ -44,12 +44,12 @@ class Layer(NamedTuple):
 
 
 class Wrapping(NamedTuple):
-    """What the first bytes show."""
+    """The format of a file, as detected from its first bytes."""
 
-    #: The outermost first. Encryption hides those behind it.
+    #: Outermost first. Layers inside an encrypted one cannot be detected.
     layers: tuple[Layer, ...] = ()
     consul: bool = False
-    #: It is a whole tar without a snapshot.
+    #: Whether the file is a complete tar without a snapshot.
     unrelated: bool = False
 
 
@@ -58,7 +58,7 @@ _OPENPGP = (
     rb"-----BEGIN PGP MESSAGE|[\x8c\xc3].[\x04-\x06]|\xa3[\x01-\x03]"
     rb"|(?:\x84.|\x85..|\xc1.|\xc1[\xc0-\xdf].)[\x03\x06]"
 )
-#: Formats that are not looked into.
+#: Formats whose content is not inspected.
 _OPAQUE = (
     (rb"\x28\xb5\x2f\xfd|[\x50-\x5f]\x2a\x4d\x18", Layer("zstd", "zstd -dc")),
     (rb"\xfd7zXZ\x00", Layer("xz", "xz -dc")),
@@ -75,12 +75,12 @@ _OPAQUE = (
 
 
 def find_wrapping(head: bytes) -> Wrapping:
-    """The wrapping of data that begins with `head`. Empty for a plain snapshot, and for unknown data."""
+    """Detect the wrapping of data that begins with `head`. Empty for a plain snapshot or unknown data."""
     return _look(head, _DEEPEST) or Wrapping()
 
 
 def unpack_command(layers: tuple[Layer, ...], file: str) -> str:
-    """The shell command that writes what is inside `file` into `unpacked_name(file)`."""
+    """Return the shell command that unpacks `file` into `unpacked_name(file)`."""
     first, *rest = layers
     steps = [f"{first.command} {'' if first.takes_file else '< '}{_quoted(file)}"]
     steps += (layer.command for layer in rest)
@@ -88,7 +88,7 @@ def unpack_command(layers: tuple[Layer, ...], file: str) -> str:
 
 
 def unpacked_name(file: str) -> str:
-    """The name of the unpacked file, in the current folder."""
+    """Return the name of the unpacked file, in the current folder."""
     return f"{file.rpartition('/')[2]}.unpacked"
 
 
@@ -97,7 +97,7 @@ def _quoted(file: str) -> str:
 
 
 def _look(data: bytes, depth: int) -> Wrapping | None:
-    """None if the data is neither a snapshot nor a known wrapping."""
+    """Detect up to `depth` layers. Returns None if the data is neither a snapshot nor a known wrapping."""
     if not depth:
         return None
     if data.startswith(GZIP_MAGIC):
@@ -123,8 +123,9 @@ def _around(layer: Layer, inside: Wrapping | None) -> Wrapping | None:
 
 
 def _look_into_gzip(data: bytes, depth: int) -> Wrapping | None:
-    inner, gzip = bytearray(), zlib.decompressobj(GZIP)
-    with suppress(zlib.error):  # what came before the damage still shows the format
+    inner = bytearray()
+    gzip = zlib.decompressobj(GZIP)
+    with suppress(zlib.error):  # the output before the damage still shows the format
         for start in range(0, len(data), _STEP):
             inner += gzip.decompress(data[start : start + _STEP])
             if gzip.eof or len(inner) >= HEAD_SIZE:
@@ -139,13 +140,14 @@ def _look_into_tar(members: list[Member], depth: int, *, whole: bool) -> Wrappin
     if _in_order(members):
         return Wrapping((Layer("tar without gzip", "gzip -c"),), _is_consul(members))
     for name, body in members:
-        folder, _, last = name.rpartition("/")
-        if last in MEMBERS:
+        folder, _, basename = name.rpartition("/")
+        if basename in MEMBERS:
             pack = f'tar -czf - -C "$d"/{shlex.quote(folder)} {" ".join(MEMBERS)}'
             command = f'(d=$(mktemp -d) && tar -xf - -C "$d" && {pack} && rm -r "$d")'
             return Wrapping((Layer("tar, with the snapshot's files in another order", command),))
         layer = Layer("tar", f"tar -xOf - -- {shlex.quote(name)}")
-        if (inside := _around(layer, _look(body, depth - 1))) and not inside.unrelated:
+        inside = _around(layer, _look(body, depth - 1))
+        if inside and not inside.unrelated:
             return inside
     if whole:
         return Wrapping(unrelated=True)
@@ -153,18 +155,22 @@ def _look_into_tar(members: list[Member], depth: int, *, whole: bool) -> Wrappin
 
 
 def _members(data: bytes) -> Iterator[Member]:
-    """The files of a tar that begin within `data`. Empty if it is not a tar."""
-    start, long_name = 0, b""
+    """Yield the files of a tar that begin within `data`. Yields nothing if it is not a tar."""
+    start = 0
+    long_name = b""
     with suppress(ArchiveError):
         while len(header := data[start : start + BLOCK]) == BLOCK:
             check_header(header, "")
-            start, size, kind = start + BLOCK, read_size(header[124:136]), header[156:157]
+            start += BLOCK
+            size = read_size(header[124:136])
+            kind = header[156:157]
             body = data[start : start + size]
             start += size + -size % BLOCK
             if kind == b"L":  # GNU: the name of the next member
                 long_name = body
             elif kind == b"x":
-                long_name = found[1] if (found := _PAX_PATH.search(body)) else b""
+                match = _PAX_PATH.search(body)
+                long_name = match[1] if match else b""
             else:
                 prefix = header[345:500].partition(b"\0")[0] if header[262] == 0 else b""
                 name = long_name or b"/".join(filter(None, (prefix, header[:100])))
@@ -174,9 +180,11 @@ def _members(data: bytes) -> Iterator[Member]:
 
 
 def _in_order(members: list[Member]) -> bool:
-    """Whether the files begin as those of a snapshot do. What goes wrong later is damage."""
+    """Whether the members start in a snapshot's order. Later deviations count as damage, not wrapping."""
     names = tuple(name for name, _ in members)
-    return names[:2] == MEMBERS[:2][: len(names)] and (set(names) != set(MEMBERS) or names == MEMBERS)
+    starts_like_snapshot = names[:2] == MEMBERS[:2][: len(names)]
+    is_reordered = set(names) == set(MEMBERS) and names != MEMBERS
+    return starts_like_snapshot and not is_reordered
 
 
 def _is_consul(members: list[Member]) -> bool:
@@ -184,7 +192,7 @@ def _is_consul(members: list[Member]) -> bool:
 
 
 def _zip_member(data: bytes) -> str:
-    """The first file of a zip that may be a snapshot, quoted for the shell. Empty if none is seen."""
+    """Return the shell-quoted name of the first zip member that may be a snapshot, or ""."""
     for entry in _ZIP_ENTRY.finditer(data):
         name = data[entry.end() : entry.end() + int.from_bytes(entry[1], "little")].decode(errors="replace")
         if not SIDECAR.search(name):

@@ -49,12 +49,12 @@ def build_archive(
         mtime: of the members, in seconds since 1970.
         level: of gzip; 0 stores without compressing.
     """
-    pack = zlib.compressobj(level, zlib.DEFLATED, 31)
+    compressor = zlib.compressobj(level, zlib.DEFLATED, 31)
     tar = build_tar(records, index, term, servers, sealed, mtime, configuration_index)
     for block in in_blocks(tar):
-        if packed := pack.compress(block):
-            yield packed
-    yield pack.flush()
+        if compressed := compressor.compress(block):
+            yield compressed
+    yield compressor.flush()
 
 
 def build_tar(
@@ -66,7 +66,7 @@ def build_tar(
     mtime: int,
     configuration_index: int = 1,
 ) -> Iterator[bytes]:
-    """The same without the gzip layer."""
+    """Stream the uncompressed tar of an archive. See `build_archive` for the arguments."""
     size = sum(len(head) + len(value) for head, value in encode(records))
     meta = build_meta(
         size=size, index=index, term=term, servers=servers, configuration_index=configuration_index
@@ -91,8 +91,8 @@ def build_tar(
 def build_meta(
     *, size: int, index: int, term: int, servers: Iterable[Server] = (), configuration_index: int = 1
 ) -> bytes:
-    """`meta.json` as the Raft library encodes it: Go's names, suffrage as a number, a line end."""
-    listed = [
+    """Encode `meta.json` as the Raft library does: Go's names, suffrage as a number, a final newline."""
+    raft_servers = [
         {"Suffrage": SUFFRAGES.index(server.suffrage), "ID": server.id, "Address": server.address}
         for server in servers
     ]
@@ -102,7 +102,7 @@ def build_meta(
         "Index": index,
         "Term": term,
         "Peers": None,
-        "Configuration": {"Servers": listed},
+        "Configuration": {"Servers": raft_servers},
         "ConfigurationIndex": configuration_index,
         "Size": size,
     }
@@ -110,12 +110,12 @@ def build_meta(
 
 
 def build_sums(digests: dict[str, str]) -> bytes:
-    """`SHA256SUMS`: a line for each member, as sha256sum writes it."""
+    """Encode `SHA256SUMS`: a line for each member, as sha256sum writes it."""
     return "".join(f"{digest}  {name}\n" for name, digest in digests.items()).encode()
 
 
 def encode(records: Records) -> Iterator[Record]:
-    """Each record as the bytes before its value, and the value itself, uncopied."""
+    """Yield each record as its encoded header and its value, which is not copied."""
     for key, value in records() if callable(records) else records:
         inner = b"\x0a" + varint(len(key)) + key
         if value:  # protobuf leaves out an empty field
@@ -124,7 +124,7 @@ def encode(records: Records) -> Iterator[Record]:
 
 
 def varint(number: int) -> bytes:
-    """A protobuf varint: seven bits a byte, the lowest first, the high bit on all but the last."""
+    """Encode a protobuf varint: seven bits per byte, lowest first, the high bit set on all but the last."""
     out = bytearray()
     while number > 127:
         out.append(number & 127 | 128)
@@ -134,14 +134,14 @@ def varint(number: int) -> bytes:
 
 
 def tar_member(name: str, body: bytes, mtime: int = 0) -> Iterator[bytes]:
-    """Header, body, padding."""
+    """Yield the header, body and padding of a tar member."""
     yield tar_header(name, len(body), mtime)
     yield body
     yield bytes(-len(body) % BLOCK)
 
 
 def tar_header(name: str, size: int, mtime: int = 0) -> bytes:
-    """The header of Go's archive/tar: one USTAR block. From 8 GiB on, a PAX header comes first."""
+    """Build a header as Go's archive/tar does: one USTAR block, preceded by a PAX header from 8 GiB on."""
     if size < OCTAL_LIMIT:
         return ustar_block(name, size, mtime, mode=0o600, kind=b"0")
     body = pax_record("size", str(size))
@@ -151,7 +151,7 @@ def tar_header(name: str, size: int, mtime: int = 0) -> bytes:
 
 
 def pax_record(keyword: str, value: str) -> bytes:
-    """A line of a PAX header, which begins with its own length."""
+    """Encode a line of a PAX header, which begins with its own length."""
     rest = f" {keyword}={value}\n"
     length = len(rest) + 1
     while length != len(f"{length}{rest}"):
@@ -160,7 +160,7 @@ def pax_record(keyword: str, value: str) -> bytes:
 
 
 def ustar_block(name: str, size: int, mtime: int, *, mode: int, kind: bytes) -> bytes:
-    """One header block of POSIX 1003.1-1988 with its checksum."""
+    """Build one POSIX 1003.1-1988 header block, with its checksum."""
     block = b"".join(
         (
             name.encode().ljust(100, b"\0"),
@@ -178,20 +178,20 @@ def ustar_block(name: str, size: int, mtime: int, *, mode: int, kind: bytes) -> 
 
 
 def with_checksum(block: bytes) -> bytes:
-    """A header block with the sum of its own bytes, its checksum field counted as spaces."""
+    """Fill in a header block's checksum: the sum of its bytes, with the checksum field counted as spaces."""
     total = sum(block[:148]) + sum(b" " * 8) + sum(block[156:])
     return block[:148] + b"%06o\0 " % total + block[156:]
 
 
 def in_blocks(pieces: Iterable[bytes]) -> Iterator[bytes]:
     """Join small pieces, since copying is cheaper than a call to zlib for each."""
-    held: list[bytes] = []
+    buffer: list[bytes] = []
     size = 0
     for piece in pieces:
-        held.append(piece)
+        buffer.append(piece)
         size += len(piece)
         if size >= WRITE_SIZE:
-            yield b"".join(held)
-            held.clear()
+            yield b"".join(buffer)
+            buffer.clear()
             size = 0
-    yield b"".join(held)
+    yield b"".join(buffer)

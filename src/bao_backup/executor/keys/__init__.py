@@ -1,1 +1,1 @@
-"""Gets the keys of a backup from files, key services or people, and opens it. Start with `source`."""
+"""Gets a backup's keys from files, key services or prompts, and unseals it. Start with `source`."""

@@ -1,4 +1,4 @@
-"""The file or folder that an option for unseal keys names."""
+"""Reads the file or folder that is passed to an option such as `--unseal-keys`."""
 
 from __future__ import annotations
 
@@ -12,23 +12,23 @@ from bao_backup.user_input import read_bytes, unreadable
 
 
 def read_key_files(path: Path | None) -> bytes | dict[str, bytes]:
-    """The bytes of a file with unseal keys, or those of a folder's files by name.
+    """Return the content of a file with unseal keys, or the contents of a folder's files by name.
 
-    None is the standard input. Raises ConfigurationError.
+    A `path` of None means standard input. Raises ConfigurationError.
     """
-    what = "unseal keys"
+    subject = "unseal keys"
     if path is None:
-        return read_bytes(None, f"read the {what} from standard input")
+        return read_bytes(None, f"read the {subject} from standard input")
     if not os.path.exists(path) and any(decode_key_text(word) for word in re.split(r"[,\s]", str(path))):
-        # The reader withholds any name that may be a secret. Of a key, more can be said.
+        # `read_bytes` would redact this name, too, but a recognised key allows a more specific error.
         why = "a key was given instead of a file name"
         hint = "pass a file name, or - to be prompted; remove the key from your shell history"
-        raise KeysUnusableError(f"read the {what}", why, hint=hint)
+        raise KeysUnusableError(f"read the {subject}", why, hint=hint)
     if not os.path.isdir(path):
-        return read_bytes(path, f"read the {what} in {path}")
+        return read_bytes(path, f"read the {subject} in {path}")
     try:
-        # A mounted Secret has each file again, in a hidden folder.
+        # A mounted Secret has a second copy of each file in a hidden folder.
         files = sorted(file for file in path.iterdir() if not file.name.startswith(".") and file.is_file())
     except OSError as error:
-        raise unreadable(path, f"read the {what} in {path}", error) from error
-    return {file.name: read_bytes(file, f"read the {what} in {file}") for file in files}
+        raise unreadable(path, f"read the {subject} in {path}", error) from error
+    return {file.name: read_bytes(file, f"read the {subject} in {file}") for file in files}

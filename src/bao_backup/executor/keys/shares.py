@@ -1,4 +1,4 @@
-"""Gets the unseal keys of one seal from files, a pipe or people, and finds those that open it."""
+"""Gets the unseal keys of one seal from files, a pipe or prompts, and finds those that open it."""
 
 from __future__ import annotations
 
@@ -27,12 +27,15 @@ ASKED = "-"
 
 
 class GivenShares:
-    """The unseal keys for the root namespace or a sealable one. Each place is read once: it may be a pipe."""
+    """Provides the unseal keys for the root namespace or a sealable one.
+
+    Each location is read only once, since it may be a pipe.
+    """
 
     def __init__(
         self, places: Sequence[str], namespace: str, aes: AesGcm, stop: Cancellation, reporter: ScopedReporter
     ) -> None:
-        """`places`: files, folders and "-". `namespace`: empty for the root, otherwise such as "team/"."""
+        """`locations` are files, folders or "-". `namespace` is such as "team/", or empty for the root."""
         self._places = list(dict.fromkeys(places))
         self._namespace = namespace
         self._aes = aes
@@ -40,59 +43,63 @@ class GivenShares:
         self._reporter = reporter
         self._read: list[bytes | KeysUnusableError] | None = None
         self._typed: list[bytes] = []
-        #: As many right keys as the last opened seal needs.
+        #: As many valid keys as the last opened seal needs.
         self.needed: tuple[bytes, ...] = ()
 
     def open(
         self, seal: Seal, blobs: Sequence[SealBlob], *, ask_again: bool = True
     ) -> tuple[SealKey, KeyCheck] | None:
-        """The seal's key, and the result for each given key. None if they do not open the seal.
+        """Return the seal key and the result for each provided key, or None if they do not open the seal.
 
-        With `ask_again`, people are asked again if their keys for another backup do not open this one.
+        With `reprompt`, the user is prompted again if the keys typed for another backup do not open this one.
         Raises KeysUnusableError.
         """
-        asks = ASKED in self._places and is_terminal() and (ask_again or not self._typed)
+        should_prompt = ASKED in self._places and is_terminal() and (ask_again or not self._typed)
         if self._read is None:
-            places = [place for place in self._places if place != ASKED or not asks]
-            self._read = [share for place in places for share in list_shares(_read_place(place))]
-        elif asks:
+            locations = [place for place in self._places if place != ASKED or not should_prompt]
+            self._read = [share for location in locations for share in list_shares(_read_place(location))]
+        elif should_prompt:
             with suppress(KeysUnusableError):
-                if found := self._find([*self._read, *self._typed], seal, blobs):
-                    return found
-        if asks:
+                if result := self._find([*self._read, *self._typed], seal, blobs):
+                    return result
+        if should_prompt:
             self._typed = self._ask(len(self._read) + 1, seal.threshold)
         return self._find([*self._read, *self._typed], seal, blobs)
 
     def _find(
         self, given: Sequence[bytes | KeysUnusableError], seal: Seal, blobs: Sequence[SealBlob]
     ) -> tuple[SealKey, KeyCheck] | None:
-        """A malformed key is only a wrong one, if the others are enough. Otherwise its error is raised."""
+        """Search the provided shares for the seal key, and remember the quorum.
+
+        If the other shares suffice, a malformed one only counts as wrong. Otherwise its error is raised.
+        """
 
         def opens(key: bytes) -> bool:
             return LocalSealKey([key], self._aes).decrypt(blobs) is not None
 
-        malformed = next((each for each in given if isinstance(each, KeysUnusableError)), None)
-        shares = [each if isinstance(each, bytes) else b"" for each in given]
+        malformed = next((share for share in given if isinstance(share, KeysUnusableError)), None)
+        shares = [share if isinstance(share, bytes) else b"" for share in given]
         try:
-            found = find_seal_key(shares, seal, opens, self._namespace)
+            result = find_seal_key(shares, seal, opens, self._namespace)
         except KeysUnusableError as error:
             raise malformed or error from None
-        if found is None and malformed is not None:
+        if result is None and malformed is not None:
             raise malformed
-        if found is None:
+        if result is None:
             return None
-        key, check = found
+        key, check = result
         self.needed = tuple(shares[position - 1] for position in check.right[: seal.threshold])
         return LocalSealKey([key], self._aes), check
 
     def _ask(self, first: int, threshold: int) -> list[bytes]:
+        """Prompt for the keys numbered `first` to `threshold`, but for at least one."""
         last = max(first, threshold)
-        of = f" of the namespace {self._namespace[:-1]}" if self._namespace else ""
+        namespace_suffix = f" of the namespace {self._namespace[:-1]}" if self._namespace else ""
         typed: list[bytes] = []
         with self._reporter.aside():
             while (number := first + len(typed)) <= last:
-                share = ask_share(f"Unseal key {number} of {last}{of}", self._stop)
-                # If files have enough keys, a repeated one does no harm, and the person may have no other.
+                share = ask_share(f"Unseal key {number} of {last}{namespace_suffix}", self._stop)
+                # If files have enough keys, a repeated one does no harm, and the user may have no other.
                 if first <= threshold and share in (*(self._read or ()), *typed):
                     print_message("That key was already entered. Enter another one.")
                 else:
@@ -105,19 +112,17 @@ def _read_place(place: str) -> bytes | dict[str, bytes]:
 
 
 def ask_share(question: str, stop: Cancellation) -> bytes:
-    """Ask until the answer has the form of a share. The input is hidden, and cleared between people."""
+    """Prompt until the answer is a well-formed share. Input is hidden, and cleared between key holders."""
     while True:
         answer = ask_hidden(f"{question} (will be hidden): ", stop)
         with suppress(KeysUnusableError):
             shares = read_shares(answer.encode(errors="replace"), recovery=True)
             if len(shares) == 1:
                 return shares[0]
-        wrapping = wrapping_of_word(answer)
-        print_message(
-            f"That key {wrapping.state}; {wrapping.hint}"
-            if wrapping
-            else (
+        if problem := wrapping_of_word(answer):
+            print_message(f"That key {problem.state}; {problem.hint}")
+        else:
+            print_message(
                 "That is not an unseal key. Expected 32 or 33 bytes in hex or base64, as operator init "
                 "printed it."
             )
-        )

@@ -1,4 +1,4 @@
-"""Where the keys of a backup are, for each kind of seal."""
+"""`KeySource`: loads the keys for each kind of seal, and unseals backups with them."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ from bao_backup.terminal.output import print_message
 from bao_backup.terminal.reporter import ScopedReporter
 from bao_backup.user_input import read_bytes, read_text
 
-#: The size of the largest blocks that are allocated and freed again and again.
+#: The size of the largest blocks that are repeatedly allocated and freed.
 KEPT_BLOCK = 4 << 20
 SHAMIR = "shamir"
 #: Seals whose key only a server with such a seal can use.
@@ -48,13 +48,13 @@ UNSUPPORTED = {
     "alicloudkms": "Alibaba Cloud KMS",
     "ocikms": "Oracle Cloud KMS",
 }
-#: A wrong bit at the beginning of a backup can cause each of these.
+#: A flipped bit at the beginning of a backup can cause any of these.
 _MAY_BE_DAMAGE = (KeysRefusedError, KeysUnusableError, SealUnsupportedError)
 
 
 @dataclass(frozen=True)
 class KeySource:
-    """The sources of the keys. Holds no key."""
+    """Where to get the keys of a backup. Holds no key itself."""
 
     #: Files, folders or "-".
     unseal_keys: tuple[str, ...] = ()
@@ -70,7 +70,7 @@ class KeySource:
     namespaces: tuple[tuple[str, str], ...] = ()
 
     def __post_init__(self) -> None:
-        """Exactly one kind of them is needed."""
+        """Raise ConfigurationError unless exactly one kind of key source is set."""
         sources = (self.unseal_keys, self.static_key, self.transit, self.kms)
         if len([value for value in sources if value]) != 1:
             why = "one of --unseal-keys, --static-key, --transit and --kms is required"
@@ -89,15 +89,18 @@ class KeySource:
         warn: Callable[[str], None] | None = None,
         opener: Callable[[SnapshotSource], Unsealed] | None = None,
     ) -> list[Unsealed]:
-        """Open the backups, and warn of wrong keys. From then on, no other process may read our memory.
+        """Open the backups, and warn of wrong keys. Also makes this process's memory unreadable to others.
 
-        `warn` gets the warnings. Without it, they are printed. `opener` is one that has read the keys before.
+        Warnings go to `warn`, or are printed. Pass an `opener` from `create_opener` to reuse keys that it has
+        already read.
 
-        Raises KeysUnusableError, SealUnsupportedError, ExtraMissingError, and what the flow raises.
+        Raises KeysUnusableError, SealUnsupportedError, ExtraMissingError, and the errors of
+        `flows.barrier.unseal`.
         """
-        unseal_one, opened = opener or self.opener(stop, reporter), []
+        unseal_backup = opener or self.opener(stop, reporter)
+        opened = []
         for source in sources:
-            opened.append(unseal_one(source))
+            opened.append(unseal_backup(source))
             _warn_of_faults(source, opened[-1].key_checks, warn or partial(_print_warning, reporter))
         check_namespaces(sources, opened, dict.fromkeys(f"{path}/" for path, _ in self.namespaces))
         return opened
@@ -105,57 +108,58 @@ class KeySource:
     def opener(
         self, stop: Cancellation, reporter: ScopedReporter, *, ask_again: bool = True
     ) -> Callable[[SnapshotSource], Unsealed]:
-        """A function that opens one backup after another, and raises as `unseal_all`. Keys are read once.
+        """Return a function that unseals a backup, and reads the keys only once for all its calls.
 
-        With `ask_again`, people are asked for other keys if theirs do not open a backup.
+        It raises the errors of `unseal_all`. With `reprompt`, the user is prompted for other keys if the
+        typed ones do not open a backup.
         """
         keep_memory_private()
         keep_freed_memory(KEPT_BLOCK)
         aes = load_aes_gcm()
-        root = GivenShares(self.unseal_keys, "", aes, stop, reporter)
-        children = {
-            f"{path}/": GivenShares(
-                [place for each, place in self.namespaces if each == path], f"{path}/", aes, stop, reporter
-            )
-            for path, _ in self.namespaces
-        }
-        whole_keys = cache(partial(self._find_whole_keys, aes))
-        refused: set[bytes] = set()
+        root_shares = GivenShares(self.unseal_keys, "", aes, stop, reporter)
+        namespace_shares: dict[str, GivenShares] = {}
+        for path, _ in self.namespaces:
+            locations = [location for namespace, location in self.namespaces if namespace == path]
+            namespace_shares[f"{path}/"] = GivenShares(locations, f"{path}/", aes, stop, reporter)
+        auto_seal_keys = cache(partial(self._find_whole_keys, aes))
+        rejected_blobs: set[bytes] = set()
 
-        def unseal_one(source: SnapshotSource) -> Unsealed:
-            checks, blobs = list[KeyCheck](), list[bytes]()
+        def unseal_backup(source: SnapshotSource) -> Unsealed:
+            checks: list[KeyCheck] = []
+            tried_blobs: list[bytes] = []
 
-            def find(shares: GivenShares, barrier: SealedBarrier) -> SealKey | None:
-                blobs.append(barrier.seal_blob)
-                if shares is root and not self.unseal_keys:
-                    return _any_of(whole_keys(_seal_of(barrier).type), checks, barrier)
+            def find_key(shares: GivenShares, barrier: SealedBarrier) -> SealKey | None:
+                tried_blobs.append(barrier.seal_blob)
+                if shares is root_shares and not self.unseal_keys:
+                    return _any_of(auto_seal_keys(_seal_of(barrier).type), checks, barrier)
                 return _find_shared_key(shares, checks, barrier, ask_again=ask_again)
 
-            finders = {path: partial(find, shares) for path, shares in children.items()}
+            finders = {path: partial(find_key, shares) for path, shares in namespace_shares.items()}
             try:
-                opened = unseal(source, partial(find, root), aes, finders)
+                unsealed = unseal(source, partial(find_key, root_shares), aes, finders)
             except _MAY_BE_DAMAGE:
-                if blobs and blobs[-1] in refused:
-                    raise  # another backup has the same bytes, so they are no damage
-                refused.update(blobs[-1:])
+                if tried_blobs and tried_blobs[-1] in rejected_blobs:
+                    raise  # another backup has the same seal blob, so it is not damaged
+                rejected_blobs.update(tried_blobs[-1:])
                 with unless_damaged(source, *_MAY_BE_DAMAGE):
                     raise
-            opened.key_checks, opened.shares = tuple(checks), root.needed
-            return opened
+            unsealed.key_checks = tuple(checks)
+            unsealed.shares = root_shares.needed
+            return unsealed
 
-        return unseal_one
+        return unseal_backup
 
     def _find_whole_keys(self, aes: AesGcm, seal_type: str) -> list[SealKey]:
-        """The keys for an automatic seal."""
+        """Load the KMS, static or transit keys. Raises KeysUnusableError if the seal is of another type."""
         if self.kms:
             return [self._find_key_service(seal_type, key, aes) for key in self.kms]
         if self.static_key:
             _check_seal(seal_type, "static", "--static-key")
-            static = (
+            static_keys = (
                 read_static_key(read_bytes(file, f"read the static key in {file}"))
                 for file in self.static_key
             )
-            return [LocalSealKey([key], aes) for key in static]
+            return [LocalSealKey([key], aes) for key in static_keys]
         _check_seal(seal_type, "transit", "--transit")
         return [self._find_transit_key(url) for url in self.transit]
 
@@ -181,7 +185,7 @@ class KeySource:
 
 
 def _any_of(keys: Sequence[SealKey], checks: list[KeyCheck], barrier: SealedBarrier) -> SealKey:
-    """The key of an automatic seal. `checks` gets the result for each of several keys."""
+    """Return a key that tries all `keys`. If there are several, append their results to `checks`."""
     if len(keys) > 1:
         checks.append(check_whole_keys([key.decrypt(barrier.blobs) is not None for key in keys]))
     return AnySealKey([key.decrypt for key in keys])
@@ -190,14 +194,15 @@ def _any_of(keys: Sequence[SealKey], checks: list[KeyCheck], barrier: SealedBarr
 def _find_shared_key(
     shares: GivenShares, checks: list[KeyCheck], barrier: SealedBarrier, *, ask_again: bool
 ) -> SealKey | None:
-    """The key of a Shamir seal. `checks` gets the result for each share."""
+    """Return the key of a Shamir seal, and append the shares' results to `checks`. None for wrong shares."""
     seal = _seal_of(barrier)
     _check_seal(seal.type, SHAMIR, "--namespace-keys" if barrier.prefix else "--unseal-keys")
-    found = shares.open(seal, barrier.blobs, ask_again=ask_again)
-    if found is None:
+    result = shares.open(seal, barrier.blobs, ask_again=ask_again)
+    if result is None:
         return None
-    checks.append(found[1])
-    return found[0]
+    seal_key, check = result
+    checks.append(check)
+    return seal_key
 
 
 def _seal_of(barrier: SealedBarrier) -> Seal:
@@ -214,8 +219,8 @@ def _seal_of(barrier: SealedBarrier) -> Seal:
 def _warn_of_faults(source: SnapshotSource, checks: Sequence[KeyCheck], warn: Callable[[str], None]) -> None:
     for check in checks:
         if check.faults:
-            of = f"the namespace {check.namespace} of " if check.namespace else ""
-            warn(f"for {of}{source.name}, {check.faults}; the other keys open it")
+            namespace_prefix = f"the namespace {check.namespace} of " if check.namespace else ""
+            warn(f"for {namespace_prefix}{source.name}, {check.faults}; the other keys open it")
 
 
 def _print_warning(reporter: ScopedReporter, warning: str) -> None:

@@ -1,4 +1,4 @@
-"""Checks given unseal keys against a backup, before they are sent to the servers that get it."""
+"""Validates unseal keys against a backup, before they are sent to the servers that restore it."""
 
 from __future__ import annotations
 
@@ -17,15 +17,20 @@ from bao_backup.terminal.reporter import ScopedReporter
 
 
 def require_key_files(places: Sequence[str]) -> None:
-    """Raise the reader's error for a file that is missing, before a large backup is verified."""
-    for place in places:
-        if place != ASKED and not os.path.exists(place):
-            read_key_files(Path(place))
+    """Fail early if a key file is missing, before a large backup is verified."""
+    for location in places:
+        if location != ASKED and not os.path.exists(location):
+            read_key_files(Path(location))
 
 
 def check_unseal_keys(places: Sequence[str], reporter: ScopedReporter, backup: SnapshotSource) -> CheckedKeys:
-    """Just enough of the keys in these files, folders or "-". Raises as `KeySource.unseal_all`."""
-    stop, warnings = backup.context.cancellation, list[str]()
-    with stop.paused() if ASKED in places and is_terminal() else nullcontext():
+    """Open the backup with the keys in these files, folders or "-", and return a quorum of valid keys.
+
+    Raises the errors of `KeySource.unseal_all`.
+    """
+    stop = backup.context.cancellation
+    warnings: list[str] = []
+    will_prompt = ASKED in places and is_terminal()
+    with stop.paused() if will_prompt else nullcontext():
         (opened,) = KeySource(unseal_keys=tuple(places)).unseal_all([backup], stop, reporter, warnings.append)
     return CheckedKeys(opened.shares, tuple(warnings))

@@ -1,5 +1,6 @@
-"""Opens stored backups with their keys: proves them, reads secrets, compares, reseals.
+"""Decrypts stored backups with their keys: unseals them, opens every record, and reseals them.
 
 Backups are read as streams, several times if necessary, so that memory does not grow with the snapshot. No
-plain text is ever stored or logged. Start with `unseal`.
+plaintext is ever stored or logged. Start with `unseal`. `flows.secrets` reads individual secrets on top of
+it.
 """

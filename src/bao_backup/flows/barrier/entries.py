@@ -1,6 +1,7 @@
-"""Reads the records of a stored snapshot, with their values.
+"""Streams the records of a stored snapshot, with their values.
 
-Confirms and records damage that the keys showed in a part of a backup.
+A partial read does not verify the snapshot. So if a record fails authentication there, `confirm_damage` reads
+the whole backup before it is marked as damaged.
 """
 
 from __future__ import annotations
@@ -26,21 +27,21 @@ BEHIND_ALL = b"\xff"
 
 
 class SnapshotReading:
-    """One reading of a snapshot. Yields its records in batches, in constant memory.
+    """One pass over a snapshot. Yields its records in batches, in constant memory.
 
-    The snapshot is verified at the end of the iteration, which raises as `read_chunks`. After an
-    early stop, nothing is verified.
+    The snapshot is verified at the end of the iteration, which raises the errors of `read_chunks`. Stopping
+    early verifies nothing.
     """
 
     def __init__(self, source: SnapshotSource, *, counted: bool = False) -> None:
-        """`counted`: whether `contents` has an inventory, which takes a fifth of the time."""
+        """Prepare the pass. `with_inventory` fills `contents.inventory`, which takes a fifth of the time."""
         self._source = source
         self._records = EntryReader()
         self._batch: list[Entry] = []
         self._archive = ArchiveReader(on_state=self._take, counted=counted)
 
     def __iter__(self) -> Iterator[list[Entry]]:
-        """The batches, in the order of storage paths."""
+        """Yield the batches, in the order of storage paths."""
         # In small pieces: data may expand by a factor of a thousand.
         for _ in read_chunks(self._source, self._archive, piece=INPUT_SIZE):
             batch, self._batch = self._batch, []
@@ -65,7 +66,7 @@ class SnapshotReading:
 
 
 def read_until(source: SnapshotSource, end: bytes) -> Iterator[Entry]:
-    """The records before the storage path `end`. The rest is not read, so the snapshot is not verified."""
+    """Yield the records before the storage path `end`. The rest is not read, so nothing is verified."""
     for batch in SnapshotReading(source):
         for entry in batch:
             if entry[0] >= end:
@@ -74,16 +75,17 @@ def read_until(source: SnapshotSource, end: bytes) -> Iterator[Entry]:
 
 
 def skim(source: SnapshotSource, wanted: Callable[[bytes, bytes], bool]) -> Iterator[list[Entry]]:
-    """Read and verify a whole snapshot, and yield only some batches of records. Raises as `read_chunks`.
+    """Read and verify a whole snapshot, but parse and yield only the batches that `wanted` selects.
 
-    `wanted` gets the first and the last storage path of a batch, after the batch before it was taken.
+    `wanted` is called with the first and the last storage path of a batch, after the previous batch was
+    consumed. Raises the errors of `read_chunks`.
     """
     reader = SpanReader()
 
-    def take(piece: bytes) -> None:
+    def on_state(piece: bytes) -> None:
         reader.feed(piece)
 
-    for _ in read_chunks(source, ArchiveReader(on_state=take, counted=False), piece=INPUT_SIZE):
+    for _ in read_chunks(source, ArchiveReader(on_state=on_state, counted=False), piece=INPUT_SIZE):
         spans, reader.spans = reader.spans, []
         yield from (_parse(source, span) for span in spans if wanted(span.first, span.last))
     try:
@@ -101,14 +103,15 @@ def _parse(source: SnapshotSource, span: Span) -> list[Entry]:
 
 
 def confirm_damage(source: SnapshotSource, records: Mapping[bytes, bytes], why: str) -> BaoBackupError:
-    """The error for records whose authentication failed in a reading that was not verified.
+    """Reread the backup after `records` failed authentication in an unverified read, and return the error.
 
-    Reads the whole backup, and raises as `read_chunks`. The backup is bad only if it holds the same records.
+    The backup is marked as damaged only if the full read yields the same records. Raises the errors of
+    `read_chunks`.
     """
     doing = f"open {source.name}"
     source.context.reporter.report(f"{why}: reading all of {source.name} to confirm")
-    again = {path: value for batch in SnapshotReading(source) for path, value in batch if path in records}
-    if again != records:
+    reread = {path: value for batch in SnapshotReading(source) for path, value in batch if path in records}
+    if reread != records:
         return ReadingsDifferError(doing, f"not checked: {why}, but a second read did not confirm it")
     return record_damage(source, RecordsUnreadableError(doing, why))
 

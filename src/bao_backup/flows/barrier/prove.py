@@ -1,4 +1,4 @@
-"""Proves that the keys at hand open a backup, and that its cluster made it."""
+"""The flow of `prove`: verifies that the provided keys open a backup, and that its cluster created it."""
 
 from __future__ import annotations
 
@@ -30,21 +30,21 @@ class ProvenBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 def prove(source: SnapshotSource, unsealed: Unsealed, *, counted: bool = False) -> ProvenBackup:
-    """Open every record, and the sealed checksums.
+    """Decrypt every record, and verify the sealed checksums.
 
-    With `counted`, the contents have an inventory. Records that cannot be decrypted are only counted: see
+    `with_inventory` adds an inventory to the contents. Records that cannot be decrypted are only counted: see
     `raise_if_unreadable`. Raises the errors of `check_origin` and of `read_chunks`.
     """
     source.context.reporter.report("the keys open the root key and the keyring; opening every record")
     opener = RecordOpener(unsealed.keyrings)
-    reading = SnapshotReading(source, counted=counted)
-    for batch in reading:
+    stream = SnapshotReading(source, counted=counted)
+    for batch in stream:
         opener.take(batch)
-    check_origin(source, reading, unsealed)
+    check_origin(source, stream, unsealed)
     records = opener.finish()
     _clear_damage(source, records)
     return ProvenBackup(
-        contents=reading.contents,
+        contents=stream.contents,
         key_generation=hashlib.sha256(unsealed.barrier.seal_blob).hexdigest(),
         records=records,
     )
@@ -58,20 +58,19 @@ def raise_if_unreadable(source: SnapshotSource, records: OpenedRecords) -> None:
 
 
 def check_origin(source: SnapshotSource, reading: SnapshotReading, unsealed: Unsealed) -> None:
-    """Compare the checksums with those that the cluster sealed. Anybody can make the plain ones.
+    """Compare the archive's checksums with those that the cluster sealed. Anyone can forge the plain ones.
 
-    Records the backup as damaged and raises ArchiveForgedError if they differ. Raises KeysUnusableError if
-    they need another key than the root key did.
+    Marks the backup as damaged and raises ArchiveForgedError if they differ. Raises KeysUnusableError if they
+    were sealed with a different key than the root key, and that key was not provided.
     """
     doing = f"verify {source.stored.key} against its sealed checksums"
     blobs = read_seal_blobs(reading.sealed_sums)
-    text = unsealed.seal_key.decrypt(blobs)
-    others = {blob.key_id for blob in blobs if blob.key_id} - {blob.key_id for blob in unsealed.barrier.blobs}
-    if text is None and others:
-        why = (
-            f"not checked: the checksums are sealed with the key {', '.join(sorted(others))}, which was not "
-            "provided"
-        )
+    plaintext = unsealed.seal_key.decrypt(blobs)
+    sums_key_ids = {blob.key_id for blob in blobs if blob.key_id}
+    other_ids = sums_key_ids - {blob.key_id for blob in unsealed.barrier.blobs}
+    if plaintext is None and other_ids:
+        key_names = ", ".join(sorted(other_ids))
+        why = f"not checked: the checksums are sealed with the key {key_names}, which was not provided"
         hint = (
             "repeat the option with that key; if the cluster never had that key, somebody else made the "
             "archive"
@@ -79,25 +78,28 @@ def check_origin(source: SnapshotSource, reading: SnapshotReading, unsealed: Uns
         raise KeysUnusableError(doing, why, hint=hint)
     why = (
         "the cluster's keys do not decrypt the checksums"
-        if text is None
-        else _compare_sums(text, reading.contents)
+        if plaintext is None
+        else _compare_sums(plaintext, reading.contents)
     )
     if why:
         raise record_damage(source, ArchiveForgedError(doing, why))
 
 
 def _compare_sums(text: bytes, contents: Contents) -> str:
-    """Why these are not the archive's checksums. Empty if they are."""
+    """Return why the decrypted checksums are not the archive's, or "" if they are."""
     try:
         sums = read_sums(text)
     except ArchiveError:
         return "the sealed data is not a list of checksums"
-    same = sums == {name: contents.members[name] for name in (META, STATE)}
-    return "" if same else "the checksums belong to another archive"
+    matches = sums == {name: contents.members[name] for name in (META, STATE)}
+    return "" if matches else "the checksums belong to another archive"
 
 
 def _clear_damage(source: SnapshotSource, records: OpenedRecords) -> None:
-    """Delete a record of damage that this proof rules out. A closed namespace may still hold that damage."""
+    """Clear a "damaged" mark that this result disproves.
+
+    A mark for unreadable records stays if a namespace was closed, since the damage may be in there.
+    """
     if records.unreadable:
         return
     ruled_out = (ArchiveForgedError,) if records.closed else (ArchiveForgedError, RecordsUnreadableError)

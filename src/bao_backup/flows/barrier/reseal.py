@@ -69,12 +69,12 @@ class ResealedArchive(NamedTuple):
     original: Contents
     #: Builds the copy, with the same bytes each time.
     build: Callable[[], Iterator[bytes]]
-    #: What the keys opened of the backup.
+    #: The results of decrypting the original's records.
     records: OpenedRecords
 
     @property
     def chunks(self) -> Iterator[bytes]:
-        """The copy, from its beginning."""
+        """A new stream of the copy."""
         return self.build()
 
 
@@ -86,7 +86,7 @@ def reseal(
 ) -> ResealedArchive:
     """Verify the backup, and return its copy with the new seal. The copy reads the backup twice more.
 
-    `changed`: storage path -> its value in the copy, or None to leave the record out.
+    `overrides` maps a storage path to its value in the copy, or None to leave the record out.
 
     Raises ArchiveForgedError or RecordsUnreadableError, since a copy would hide these problems, and
     SealUnsupportedError if the copy would still need the former seal. Unknown records are copied unchanged.
@@ -107,17 +107,17 @@ def _copy(
     meta: SnapshotMeta,
     changed: Mapping[bytes, bytes | None],
 ) -> Iterator[bytes]:
-    text = unsealed.seal_key.decrypt(unsealed.barrier.blobs)
-    if text is None:
+    root_key_blob = unsealed.seal_key.decrypt(unsealed.barrier.blobs)
+    if root_key_blob is None:
         raise KeysRefusedError(f"open {source.stored.key}", "the seal's key no longer opens the backup")
-    replaced = {
-        **seal.replace_records(unsealed.barrier, text, unsealed.keyrings.root),
+    replacements = {
+        **seal.replace_records(unsealed.barrier, root_key_blob, unsealed.keyrings.root),
         **changed,
     }
 
     def records() -> Iterator[Entry]:
         batches = SnapshotReading(source)
-        return with_replaced((entry for batch in batches for entry in batch), replaced)
+        return with_replaced((entry for batch in batches for entry in batch), replacements)
 
     source.context.reporter.report("writing the copy under the new seal")
     yield from build_archive(
@@ -139,9 +139,10 @@ def prove_all(source: SnapshotSource, unsealed: Unsealed) -> ProvenBackup:
 
 
 def recipients_of_copy(source: SnapshotSource, store: Store, prefix: str) -> tuple[str, ...]:
-    """The recipients of a copy in a target that has none: those of the backup.
+    """Return the original backup's age recipients, for a copy in a target that configures none.
 
-    Raises ConfigurationError if the copy would be plain, although the backup or the target is encrypted.
+    Raises ConfigurationError if the copy would be unencrypted, although the backup or the target is
+    encrypted.
     """
     if is_encrypted(source.stored.key):
         if recipients := proven_recipients(source.receipt, source.context.identities):
@@ -165,24 +166,26 @@ def store_copy(
 ) -> Receipt:
     """Store a resealed copy below `prefix`, in its own class, and verify it there.
 
-    The receipt is written last, so that a copy that cannot be opened never counts. Such a copy is deleted. A
-    statement beside the copy names the original.
+    The receipt is written last, so that a copy that cannot be opened never counts. Such a copy is deleted. An
+    attestation next to the copy names the original.
     """
-    store, context = writer.store, writer.context
+    store = writer.store
+    context = writer.context
     key = writer.key_for(backup_key(prefix, backup.taken, backup.id, BREAK_GLASS_KIND))
-    for earlier in (stored_key(key, encrypted=encrypted) for encrypted in (False, True)):
+    for encrypted in (False, True):
+        existing_key = stored_key(key, encrypted=encrypted)
         with suppress(ObjectNotFoundError):
-            store.head(earlier)
+            store.head(existing_key)
             hint = "if the keys of that copy are lost, delete the copy and its receipt first"
             why = "this backup has already been resealed"
-            raise ObjectExistsError(f"write {store.location}/{earlier}", why, hint=hint)
+            raise ObjectExistsError(f"write {store.location}/{existing_key}", why, hint=hint)
     _, contents = writer.write(key, lambda: _with_contents(copy.chunks))
     try:
         proven = _prove_stored(writer, store.head(key), copy, contents, prove_copy)
     except BaoBackupError:
         try:
             store.delete(key)
-        except StorageError as error:  # as a lock: the failed proof matters more
+        except StorageError as error:  # such as an object lock; the failed verification matters more
             context.reporter.report(f"warning: {key} remains in the store without a receipt: {error.why}")
         raise
     namespace, cluster = prefix.split("/")[-2:]
@@ -209,15 +212,17 @@ def _prove_stored(
     sent: Contents,
     prove_copy: Callable[[SnapshotSource], ProvenBackup],
 ) -> ProvenBackup:
-    """Prove that the new keys open the stored copy.
+    """Verify that the new keys open the stored copy.
 
-    Without an identity for it, prove the snapshot that was encrypted, and that the store has what was sent.
+    If no age identity can decrypt it, open a rebuilt copy instead, and check that the store has the bytes
+    that were sent.
     """
-    store, context = writer.store, writer.context
+    store = writer.store
+    context = writer.context
     if not writer.recipients or can_decrypt(context.identities, writer.recipients):
         return prove_copy(SnapshotSource(store, stored, context))
-    built = _BuiltCopy(replace(stored, key=plain_key(stored.key), size=sent.size), copy.build)
-    proven = prove_copy(SnapshotSource(built, built.stored, context))
+    rebuilt = _BuiltCopy(replace(stored, key=plain_key(stored.key), size=sent.size), copy.build)
+    proven = prove_copy(SnapshotSource(rebuilt, rebuilt.stored, context))
     if proven.contents.sha256 != sent.sha256 or read_back(store, stored, context) != stored_as(sent):
         why = "the stored object differs from the copy that the new keys opened"
         raise StoredDiffersError(f"verify {store.location}/{stored.key}", why, hint="reseal the backup again")
@@ -232,18 +237,18 @@ class _BuiltCopy:
     chunks: Callable[[], Iterator[bytes]]
     location: str = ""
 
-    def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:  # noqa: ARG002 - as of a store
+    def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:  # noqa: ARG002 - protocol
         return self.chunks()
 
-    def head(self, key: str) -> Stored:  # noqa: ARG002 - as of a store
+    def head(self, key: str) -> Stored:  # noqa: ARG002 - protocol
         return self.stored
 
-    def list(self, prefix: str) -> Iterator[Stored]:  # noqa: ARG002 - as of a store
+    def list(self, prefix: str) -> Iterator[Stored]:  # noqa: ARG002 - protocol
         yield self.stored
 
 
 def _with_contents(chunks: Iterator[bytes]) -> Proven:
-    """Yield the chunks, and return their contents, which the archive reader verifies again."""
+    """Yield the chunks while verifying them as an archive, and finally yield its contents."""
     archive = ArchiveReader()
     for chunk in chunks:
         archive.feed(chunk)

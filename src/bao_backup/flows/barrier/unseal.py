@@ -20,7 +20,8 @@ from bao_backup.flows.verify.reader import unless_damaged
 from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import SealKey
 
-#: Returns the key for a seal, or None if it has none that fits. It may ask people, who must know the seal.
+#: Returns the key for a barrier's seal, or None if none fits. It gets the barrier so that a prompt can
+#: describe the seal.
 FindSealKey = Callable[[SealedBarrier], SealKey | None]
 #: All records of a barrier are stored before this path.
 _BEHIND = b"core/shamir-kek"
@@ -46,12 +47,12 @@ class Unsealed:
         self.namespaces: dict[str, OpenNamespace] = {}
         #: The result for each given key, where a seal has several.
         self.key_checks: tuple[KeyCheck, ...] = ()
-        #: Of a Shamir seal: as many of the right unseal keys as a server needs.
+        #: For a Shamir seal: as many valid unseal keys as a server needs.
         self.shares: tuple[bytes, ...] = ()
 
 
 def read_barrier(source: SnapshotSource) -> SealedBarrier:
-    """The stored barrier of the root namespace. Only reads the beginning of the snapshot."""
+    """Read the stored barrier of the root namespace, from the beginning of the snapshot only."""
     collector = BarrierCollector()
     for path, value in read_until(source, _BEHIND):
         collector.take(path, value)
@@ -67,12 +68,13 @@ def unseal(
 ) -> Unsealed:
     """Open the root namespace's barrier, and those of sealable `namespaces`, by their paths.
 
-    A namespace that the backup does not have is passed over: see `check_namespaces`. Raises KeysRefusedError
+    A namespace that the backup does not have is skipped: see `check_namespaces`. Raises KeysRefusedError
     for wrong keys, SealUnsupportedError, and the errors of `confirm_damage` for a damaged keyring.
     """
     barrier = read_barrier(source)
     seal_key, keyring = _open(source, barrier, find_seal_key, aes, "its root key")
-    keyrings, opened = [keyring], {}
+    keyrings = [keyring]
+    opened = {}
     # Parents first: the data about their children is behind their barrier.
     for path in sorted(namespaces, key=lambda path: path.count("/")):
         child = _read_namespace(source, Keyrings(keyrings), path)
@@ -92,7 +94,7 @@ def check_namespaces(
 ) -> None:
     """Raise SecretNotInBackupError if keys were given for a namespace that none of the backups has."""
     for path in namespaces:
-        if not any(path in each.namespaces for each in opened):
+        if not any(path in unsealed.namespaces for unsealed in opened):
             why = "no such namespace has its own seal, or the keys of its parent were not provided"
             hint = "to list the sealed namespaces, omit --namespace-keys and run bao-backup secrets list"
             with unless_damaged(sources[-1], SecretNotInBackupError):
@@ -102,12 +104,13 @@ def check_namespaces(
 def _open(
     source: SnapshotSource, barrier: SealedBarrier, find_seal_key: FindSealKey, aes: AesGcm, what: str
 ) -> tuple[SealKey, Keyring]:
+    """Find a barrier's seal key, and open its keyring. `description` names its root key in errors."""
     seal_key = find_seal_key(barrier)
-    text = None if seal_key is None else seal_key.decrypt(barrier.blobs)
-    if seal_key is None or text is None:
+    plaintext = None if seal_key is None else seal_key.decrypt(barrier.blobs)
+    if seal_key is None or plaintext is None:
         raise KeysRefusedError(f"open {source.stored.key}", f"these keys do not open {what}")
     try:
-        return seal_key, open_barrier(barrier, text, aes)
+        return seal_key, open_barrier(barrier, plaintext, aes)
     except RecordsUnreadableError as error:
         prefix = barrier.prefix
         records = {prefix + KEYRING_PATH: barrier.keyring, prefix + SEAL_BLOB_KEY: barrier.seal_blob}
@@ -115,13 +118,14 @@ def _open(
 
 
 def _read_namespace(source: SnapshotSource, keyrings: Keyrings, path: str) -> SealedBarrier | None:
-    """The barrier of a sealable namespace, with the decrypted configuration of its seal. None without one."""
-    barriers, mounts = BarrierCollector(), MountCollector()
-    for place, value in read_until(source, BEHIND_NAMESPACES):
-        barriers.take(place, value)
-        text = keyrings.decrypt(place, value) if mounts.wants(place) else None
-        if text is not None:
-            mounts.take(place, text)
+    """Read a sealable namespace's barrier, and decrypt its seal configuration. None if it has no barrier."""
+    barriers = BarrierCollector()
+    mounts = MountCollector()
+    for storage_path, value in read_until(source, BEHIND_NAMESPACES):
+        barriers.take(storage_path, value)
+        plaintext = keyrings.decrypt(storage_path, value) if mounts.wants(storage_path) else None
+        if plaintext is not None:
+            mounts.take(storage_path, plaintext)
     prefix = mounts.namespaces.get(path)
     barrier = None if prefix is None else barriers.barriers.get(prefix)
     if prefix is None or barrier is None or not barrier.is_whole:

@@ -1,1 +1,1 @@
-"""The commands that open a backup with its keys: to prove it, to read its secrets, or to reseal it."""
+"""The commands `prove` and `reseal`, which decrypt a whole backup, and the listing of key generations."""

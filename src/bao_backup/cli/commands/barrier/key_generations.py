@@ -1,4 +1,4 @@
-"""Shows which unseal keys open which backups, by key generations and the last proof with keys."""
+"""Lists which backups the unseal keys of the last `prove` open, by comparing key generations."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ from bao_backup.flows.attestations.key_proof import find_last_opening, judge_key
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.terminal.output import print_json, print_message, print_table
 
-#: The digits of a generation that are printed. They are enough to distinguish generations.
+#: How many digits of a generation are printed: enough to distinguish generations.
 _DIGITS = 12
 
 
 def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> None:
-    """Print the backups with their key generations, and whether the last proven keys open them."""
-    last = find_last_opening(selected.store, selected.backups(), selected.trusted)
+    """Print the backups with their key generations, and whether the keys of the last `prove` open them."""
+    last_opened = find_last_opening(selected.store, selected.backups(), selected.trusted)
     rows = []
     for backup in selection.of(selected.backups()):
         inventory = Inventory(entries=0, size=0)
         try:
-            inventory = read_receipt(selected.store, backup.key).inventory if backup.proven else inventory
+            if backup.proven:
+                inventory = read_receipt(selected.store, backup.key).inventory
         except ObjectArchivedError:
             print_message(f"warning: the keys of {backup.key} are unknown: its receipt is archived")
         rows.append((backup, inventory))
@@ -40,7 +41,7 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
                     "keyGeneration": inventory.key_generation,
                     "sealKeys": inventory.seal_keys,
                     "opened": backup.opened,
-                    "keys": judge_keys(last, inventory.key_generation),
+                    "keys": judge_keys(last_opened, inventory.key_generation),
                 }
                 for backup, inventory in rows
             ]
@@ -52,7 +53,7 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
             short_name(backup.key),
             time_in_words(backup.taken),
             inventory.key_generation[:_DIGITS] or "-",
-            keys_in_words(last, inventory.key_generation, now),
+            keys_in_words(last_opened, inventory.key_generation, now),
             backup.key,
         )
         for backup, inventory in rows
@@ -63,13 +64,13 @@ def list_keys(selected: SelectedBackups, selection: Selection, output: str) -> N
 
 
 def keys_in_words(last: OpenedBackup | None, key_generation: str, now: datetime) -> str:
-    """Whether the last proven keys open a backup of this generation."""
+    """Describe whether the keys of the last `prove` open a backup of this key generation."""
     proof = judge_keys(last, key_generation)
     if proof is None:
         return f"never {Level.OPENED}" if key_generation else "-"
-    when = age_in_words(proof.time, now)
+    age = age_in_words(proof.time, now)
     return {
-        KeysState.COVERED: f"{Level.OPENED} a backup {when}",
-        KeysState.REKEYED: f"differ from those that {Level.OPENED} a backup {when}",
-        KeysState.UNREADABLE: f"damaged records {when}",
+        KeysState.COVERED: f"{Level.OPENED} a backup {age}",
+        KeysState.REKEYED: f"differ from those that {Level.OPENED} a backup {age}",
+        KeysState.UNREADABLE: f"damaged records {age}",
     }[proof.state]

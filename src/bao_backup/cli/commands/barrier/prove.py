@@ -42,7 +42,10 @@ def prove_command(*, opening: Opening, output: str, what: str) -> None:
         with snapshot.reporter.aside():
             try:
                 write_statement(snapshot.named, AttestationKind.OPENED, opened.sha256, opened)
-                (print_json if output == "json" else _print)(opened)
+                if output == "json":
+                    print_json(opened)
+                else:
+                    _print(opened)
                 for warning in opened.records.warnings:
                     print_message(f"warning: {warning}")
             finally:  # damage is recorded even if nobody reads the output
@@ -74,8 +77,8 @@ def _print(opened: OpenedBackup) -> None:
             ("origin", "authentic: its cluster sealed the checksums"),
             ("key generation", opened.key_generation),
             *(
-                (f"keys of {each.namespace}" if each.namespace else "keys", each.describe())
-                for each in opened.keys
+                (f"keys of {check.namespace}" if check.namespace else "keys", check.describe())
+                for check in opened.keys
             ),
             ("records opened", f"{records.opened:,}"),
             ("never encrypted", f"{records.plain:,}"),
@@ -92,7 +95,7 @@ def _print(opened: OpenedBackup) -> None:
 def _verdict(opened: OpenedBackup) -> str:
     if not opened.succeeded:
         return "damaged"
-    wrong = sum(len(each.wrong) for each in opened.keys)
+    wrong_count = sum(len(check.wrong) for check in opened.keys)
     unchecked = opened.records.not_checked + opened.records.closed
-    verdict = f"opened, but not with {wrong} of the given keys" if wrong else "these keys open it"
+    verdict = f"opened, but not with {wrong_count} of the given keys" if wrong_count else "these keys open it"
     return f"{verdict}; {count_in_words(unchecked, 'record')} not checked" if unchecked else verdict

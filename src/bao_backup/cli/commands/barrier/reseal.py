@@ -91,19 +91,20 @@ def reseal_command(
         seal = ShamirSeal(scheme, secrets.token_bytes(scheme.random_size), aes)
 
         def prove_copy(copy: SnapshotSource) -> ProvenBackup:
-            key = LocalSealKey([combine(seal.shares[-threshold:]) if threshold > 1 else seal.shares[0]], aes)
+            raw_key = combine(seal.shares[-threshold:]) if threshold > 1 else seal.shares[0]
+            key = LocalSealKey([raw_key], aes)
             return prove_all(copy, unseal(copy, lambda _barrier: key, aes))
 
-        copy_location = (
-            _write_file(file, opened, seal, prove_copy)
-            if file
-            else _store(into or "", opening.backups, opened, seal, prove_copy)
-        )
+        if file:
+            copy_location = _write_file(file, opened, seal, prove_copy)
+        else:
+            copy_location = _store(into or "", opening.backups, opened, seal, prove_copy)
     print_message(
         f"{copy_location}: opened with the new keys; save them now, as they are not stored anywhere"
     )
     keys = [b64encode(share).decode() for share in seal.shares]
-    keys = encrypt_each(keys, recipients) if recipients else keys
+    if recipients:
+        keys = encrypt_each(keys, recipients)
     # Both forms are those of `operator init`, which --unseal-keys reads.
     fields = {"unseal_keys_b64": keys, "unseal_shares": shares, "unseal_threshold": threshold}
     text = "\n".join(f"Unseal Key {number}: {key}" for number, key in enumerate(keys, 1))
@@ -113,7 +114,7 @@ def reseal_command(
 def _check(
     shares: int, threshold: int, file: Path | None, into: str | None, recipients: Sequence[str]
 ) -> ShareScheme:
-    """Check the options before the backup is read. Raises ConfigurationError."""
+    """Validate the options before the backup is read, and return the scheme. Raises ConfigurationError."""
     doing = "reseal a backup"
     if threshold > shares or (threshold == 1) != (shares == 1):
         why = f"servers do not accept a threshold of {threshold} for {shares} keys"
@@ -133,7 +134,7 @@ def _check(
 
 
 def _refuse_encryption_of_file(source: ClusterSelection) -> None:
-    """Raise ConfigurationError for --encrypt-to beside --file, and warn of its variable."""
+    """Raise ConfigurationError for --encrypt-to with --file. Only warn if its environment variable is set."""
     hint = "use --into file:///FOLDER, or encrypt the file with age"
     if source.recipients:
         raise ConfigurationError("use --encrypt-to", "--file writes an unencrypted snapshot", hint=hint)
@@ -143,7 +144,7 @@ def _refuse_encryption_of_file(source: ClusterSelection) -> None:
 
 
 def _reseal(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
-    """Prove the backup, warn of what the new keys will not cover, and return the copy."""
+    """Verify the backup, warn of what the new keys will not cover, and return the copy."""
     archive = reseal(opened.source, opened.unsealed, seal)
     warnings = archive.records.warnings
     if archive.records.closed_namespaces or opened.unsealed.namespaces:
@@ -155,7 +156,7 @@ def _reseal(opened: OpenSnapshot, seal: ShamirSeal) -> ResealedArchive:
 
 
 def _write_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy) -> str:
-    """Write the copy into a file. The file gets its name after the copy is proven."""
+    """Write the copy to a file, and return its path. It gets its final name only once it is verified."""
     with new_file(file, overwrite=False) as (out, temporary):
         for chunk in _reseal(opened, seal).chunks:
             out.write(chunk)
@@ -168,15 +169,17 @@ def _write_file(file: Path, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: 
 def _store(
     url: str, source: ClusterSelection, opened: OpenSnapshot, seal: ShamirSeal, prove_copy: ProveCopy
 ) -> str:
-    """Write the copy into another target, beside the cluster's other backups."""
-    origin, key = opened.named.selected, opened.named.stored.key
+    """Write the copy to another target, under the cluster's prefix, and return its location."""
+    origin = opened.named.selected
+    key = opened.named.stored.key
     backup = None if origin is None else parse_key(key, origin.prefix)
     if origin is None or backup is None:
         why = "--into needs a stored backup, because a file has no cluster name or backup time"
         raise ConfigurationError("reseal a file", why, hint="use --file, or pass a stored backup")
-    into, context = open_destination(source, origin, url), opened.source.context
-    prefix = cluster_prefix(into.path_prefix, origin.namespace, origin.name)
-    recipients = into.target.recipients or recipients_of_copy(opened.source, into.store, prefix)
-    writer = SnapshotWriter(into.store, recipients, context)
+    destination = open_destination(source, origin, url)
+    context = opened.source.context
+    prefix = cluster_prefix(destination.path_prefix, origin.namespace, origin.name)
+    recipients = destination.target.recipients or recipients_of_copy(opened.source, destination.store, prefix)
+    writer = SnapshotWriter(destination.store, recipients, context)
     receipt = store_copy(writer, prefix, _reseal(opened, seal), backup, prove_copy, origin.signing_key)
-    return f"{into.store.location}/{receipt.key}"
+    return f"{destination.store.location}/{receipt.key}"
