@@ -6,7 +6,7 @@
 `__all__` lists everything that is public, and CHANGELOG.md announces each change of it. All other modules of
 this package are private: they change without notice. docs/how-to/python.md has examples.
 
-Nothing here prints, asks, or handles signals. Every failure raises a BaoBackupError, with the reason and the
+Nothing here prints, prompts or handles signals. Every failure raises a BaoBackupError with the reason and the
 exit code of the command line.
 """
 

@@ -1,4 +1,4 @@
-"""One cluster's backups in a target, with all that a program can do with them."""
+"""`Catalogue`, the API's main class: lists, verifies, prunes and restores one cluster's backups."""
 
 from __future__ import annotations
 
@@ -107,37 +107,37 @@ class Catalogue:
         """Warnings about the target, such as plain HTTP, and those of the last copy into it."""
         return self._location.target.warnings + self._copy_warnings
 
-    # --- what is there -------------------------------------------------------------------------
+    # --- listing -------------------------------------------------------------------------------
 
     def backups(self) -> tuple[StoredBackup, ...]:
-        """All backups of the cluster, newest first, each once, from one LIST of each target."""
+        """List the cluster's backups, newest first and without duplicates. Lists each target once."""
         with operation(None) as context:
             if lookup := self._targets.lookup(self._trusted, context):
                 return tuple(copies.current.backup for copies in lookup.each_once(Selection()))
         return catalogue(self._store.list(self._location.prefix), self._location.prefix)
 
     def find(self, key: str = "latest", *, progress: OnProgress | None = None) -> StoredBackup:
-        """The backup that `key` names: an ID or its start, a key, a URL, or "latest"."""
+        """Find the backup that `key` names: an ID or ID prefix, a key, a URL, or "latest"."""
         with operation(progress) as context:
             return self._find(key, context, SelectedBackups.find).current.backup
 
     def receipt(self, key: str = "latest") -> Receipt:
-        """What was stored, and what is inside it. Fails for a backup without a receipt."""
+        """Return a backup's receipt: what was stored, and what it contains. Fails if it has none."""
         with operation(None) as context:
-            found = self._find(key, context, SelectedBackups.find).current
-            return found.receipt or read_receipt(found.target.store, found.backup.key)
+            copy = self._find(key, context, SelectedBackups.find).current
+            return copy.receipt or read_receipt(copy.target.store, copy.backup.key)
 
-    # --- what reads a backup -------------------------------------------------------------------
+    # --- reading a backup ----------------------------------------------------------------------
 
     def verify(self, key: str = "latest", *, progress: OnProgress | None = None) -> VerifiedBackup:
-        """Read a backup again, and compare it with its checksums and receipt. Writes a missing receipt."""
+        """Read a backup back, and compare it with its checksums and receipt. Writes a missing receipt."""
         with operation(progress) as context:
             selected = self._selected()
             flow = VerifyFlow(
                 self._namespace, self._name, self._store, self._keyed(context), recorder=selected.recorder
             )
-            found = selected.find_readable(key, context.reporter)
-            return flow.verify(found.key, damaged=found.damaged)
+            backup = selected.find_readable(key, context.reporter)
+            return flow.verify(backup.key, damaged=backup.damaged)
 
     def download(
         self, key: str, file: Path, *, overwrite: bool = False, progress: OnProgress | None = None
@@ -148,7 +148,10 @@ class Catalogue:
             return download_to(file, self._find(key, context), self._keyed(context), overwrite=overwrite)
 
     def open_backup(self, key: str, keys: Keys, *, progress: OnProgress | None = None) -> OpenBackup:
-        """Open a backup with its keys, to read and restore secrets. `progress` is for all of that."""
+        """Open a backup with its keys, to read and restore secrets.
+
+        `progress` also receives the progress of all later operations on the open backup.
+        """
         return OpenBackup(
             lambda context, warn: self._find(key, context, warn=warn), keys, progress, self._identities
         )
@@ -163,11 +166,14 @@ class Catalogue:
         values: bool = False,
         progress: OnProgress | None = None,
     ) -> History:
-        """When a secret, a folder or a policy changed, and which backup has it. Check its `not_opened`."""
+        """Return when a secret, a folder or a policy changed, and which backup has each state.
+
+        Check the result's `not_opened` for backups that could not be opened.
+        """
         lookup = partial(self._targets.lookup, self._trusted)
         return find_changes(self._selected(), lookup, path, keys, (since, until), progress, values=values)
 
-    # --- upkeep --------------------------------------------------------------------------------
+    # --- maintenance ---------------------------------------------------------------------------
 
     def scrub(
         self, *, every_days: int = DEFAULT_EVERY_DAYS, max_bytes: int = 0, progress: OnProgress | None = None
@@ -180,20 +186,23 @@ class Catalogue:
     def copy(
         self, into: Catalogue, *, since: datetime | None = None, progress: OnProgress | None = None
     ) -> tuple[VerifiedBackup, ...]:
-        """Copy the good backups that the cluster's catalogue in a second target lacks, and return them.
+        """Copy the good backups that are missing from `into`, and return them.
 
-        Without recipients of its own, `into` has those of this catalogue. Read its `warnings` afterwards.
+        `into` is the same cluster's catalogue in another target. If it has no recipients, it inherits those
+        of this catalogue. Read its `warnings` afterwards.
         """
 
-        def keep(warnings: tuple[str, ...]) -> None:
+        def save_warnings(warnings: tuple[str, ...]) -> None:
             into._copy_warnings = warnings
 
         # A primary target does not inherit from its secondary ones.
-        repairs = any(other.location == self._location for other in into._targets.other_sources)
-        return tasks.copy(self._selected(), into._selected(), since, progress, keep, inherits=not repairs)
+        is_repair = any(other.location == self._location for other in into._targets.other_sources)
+        return tasks.copy(
+            self._selected(), into._selected(), since, progress, save_warnings, inherits=not is_repair
+        )
 
     def plan_prune(self, policy: RetentionPolicy, *, cluster_id: str = "") -> RetentionPlan:
-        """What `prune` would keep and drop, and why. Deletes nothing."""
+        """Return which backups `prune` would keep and delete, and why. Deletes nothing."""
         return tasks.plan_prune(self._selected(), policy, cluster_id)
 
     def prune(
@@ -214,7 +223,7 @@ class Catalogue:
         """Restore a backup into an isolated server, and check its data. A canary is "PATH[=SHA256]"."""
         return drill(self._selected(), key, keys, canaries, server_binary, progress)
 
-    # --- what needs the server -----------------------------------------------------------------
+    # --- server operations ---------------------------------------------------------------------
 
     def back_up(self, server: Server, *, kind: str = ORDINARY, progress: OnProgress | None = None) -> Result:
         """Back up the cluster now. Only a complete backup becomes visible in the target.
@@ -240,9 +249,9 @@ class Catalogue:
             return replace(result, by=current_user())
 
     def check(self, server: Server | None = None, *, progress: OnProgress | None = None) -> CheckReport:
-        """Test whether backups will work: server, login, store, rights and clocks.
+        """Test whether backups will work: server, login, store, permissions and clocks.
 
-        What fails is a line of the report, and no exception. Without a server, only the target is tested.
+        Failures are lines of the report, not exceptions. Without a server, only the target is tested.
         """
         bao = None if server is None else access_of(server)
         prepared = prepare_check(self._namespace, self._name, self._location, bao)
@@ -263,12 +272,12 @@ class Catalogue:
         """Restore a backup into a cluster. Everything in that cluster is overwritten.
 
         Args:
-            key: an ID or its start, a key, a URL, or "latest".
+            key: an ID or ID prefix, a key, a URL, or "latest".
             server: the cluster that is overwritten.
             confirm: gets the verified backup and what it would overwrite. Unless it returns True, nothing is
                 changed.
             force: accept a snapshot of other unseal keys or of a newer version.
-            safety_backup: back up first what is overwritten.
+            safety_backup: back up the current data before overwriting it.
             progress: receives the progress.
 
         Raises BaoBackupError. With exit code 9, it is not known whether the server took the snapshot: do not
@@ -305,8 +314,8 @@ class Catalogue:
         """Restore a backup into new servers, none of which is initialised. It needs no login.
 
         Args:
-            key: an ID or its start, a key, a URL, or "latest".
-            server: the new servers. The first one that answers gets the backup, and the others join it.
+            key: an ID or ID prefix, a key, a URL, or "latest".
+            server: the new servers. The first one that responds gets the backup, and the others join it.
             confirm: gets the verified backup and the servers. Unless it returns True, nothing is changed.
             unseal_keys: a file or a folder with the keys from the time of the backup. Without it, a server
                 with a Shamir seal waits for them afterwards.
@@ -316,7 +325,7 @@ class Catalogue:
         """
         check_keys = key_check(unseal_keys)
         target, settings, ports = self._restore_request(key, server, initialize=True, check_keys=check_keys)
-        done = restore_cluster(
+        completed = restore_cluster(
             target,
             settings,
             self._environment,
@@ -324,8 +333,8 @@ class Catalogue:
             progress,
             ports,
         )
-        assert isinstance(done, CompletedInit)  # noqa: S101 - the settings ask for it
-        return done
+        assert isinstance(completed, CompletedInit)  # noqa: S101 - the settings ask for it
+        return completed
 
     def _restore_request(
         self,
@@ -337,6 +346,7 @@ class Catalogue:
         initialize: bool = False,
         check_keys: CheckKeys | None = None,
     ) -> tuple[RestoreTarget, Callable[[RunContext], RestoreSettings], RestorePorts]:
+        """Return the restore's target, a function that builds its settings, and its ports."""
         bao = access_of(server)
         target = RestoreTarget(self._namespace, self._name, bao.connection.addresses, by_name=False)
         others = self._targets.other_sources
@@ -361,16 +371,20 @@ class Catalogue:
         return target, settings, ports
 
     def _restore_choice(self, key: str, context: RunContext) -> BackupChoice:
-        """With several targets the restore does the lookup, so that its proposal has the warnings."""
+        """Resolve `key` to the backup that a restore should use.
+
+        With several targets, the lookup is left to the restore, so that its proposal includes the lookup's
+        warnings.
+        """
         if not self._targets.other_sources or key in {OLDEST, RANDOM}:
             selected = self._selected()
-            found = selected.find_readable(key, context.reporter)
+            backup = selected.find_readable(key, context.reporter)
             if key == LATEST:
                 backups = selected.backups()
-                replacement = find_replacement(self._store, found, backups, self._trusted)
-                if doubt := replacement or find_fork(self._store, found, backups):
+                replacement = find_replacement(self._store, backup, backups, self._trusted)
+                if doubt := replacement or find_fork(self._store, backup, backups):
                     raise doubt.refusal(ProgramAdvice())
-            return BackupChoice(key=found.key)
+            return BackupChoice(key=backup.key)
         if key == LATEST:
             return BackupChoice(latest=True)
         self._selected().refuse_other_store(key)
@@ -403,10 +417,12 @@ class Catalogue:
         find_here: Callable[[SelectedBackups, str, Reporter], StoredBackup] = SelectedBackups.find_readable,
         warn: Callable[[str], None] | None = None,
     ) -> Copies:
-        """The backup in any target, with its copies. `find_here` answers for the primary target alone."""
+        """Find a backup and its copies in all targets. Falls back to `find_in_primary`."""
         lookup = None if key in {OLDEST, RANDOM} else self._targets.lookup(self._trusted, context, warn)
         selected = self._selected()
-        return (lookup and lookup.find(key)) or selected.only_copy(find_here(selected, key, context.reporter))
+        if lookup and (copies := lookup.find(key)):
+            return copies
+        return selected.only_copy(find_here(selected, key, context.reporter))
 
 
 def open_catalogue(
@@ -420,7 +436,7 @@ def open_catalogue(
     secondary_targets: Mapping[str, Catalogue] | None = None,
     fallbacks: Sequence[str] = (),
 ) -> Catalogue:
-    """Open the backups of one cluster. The target gets no request yet.
+    """Open the backups of one cluster. Sends no request to the target yet.
 
     Args:
         target: a URL as for `--target`: "s3://BUCKET/PREFIX", "file:///FOLDER".
@@ -431,8 +447,8 @@ def open_catalogue(
             count as "latest", and only those are restored.
         identities: files with the private keys that decrypt backups.
         encrypt_to: the age or SSH public keys that new backups and copies in this target are encrypted to.
-        secondary_targets: by their names, the cluster's catalogues in targets with copies. Operations that
-            read a backup find it there, too, and go on with a copy if it is damaged or lost here.
+        secondary_targets: the cluster's catalogues in targets with copies, by name. Operations that read a
+            backup also search these, and fail over to a copy if the backup is damaged or lost here.
         fallbacks: the names of those that are trusted like this target, and so decide what "latest" is.
 
     Raises BaoBackupError for a target or credentials that cannot work.

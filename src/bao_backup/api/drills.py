@@ -1,4 +1,4 @@
-"""Runs a restore drill for the API."""
+"""`Keys`, which says where a backup's keys are, and the API's restore drill."""
 
 from __future__ import annotations
 
@@ -51,17 +51,18 @@ def drill(
         raise ConfigurationError("read the canaries", "expected a list of paths, not one string", hint="")
 
     def source(context: RunContext) -> SnapshotSource:
-        found = selected.only_copy(selected.find_readable(key, context.reporter)).current
-        return found.source(context._replace(identities=selected.identities))
+        copy = selected.only_copy(selected.find_readable(key, context.reporter)).current
+        return copy.source(context._replace(identities=selected.identities))
 
-    parsed = tuple(parse_canary(text) for text in canaries)
-    order = DrillOrder(source, selected, server_binary, None if keys is None else source_of(keys), parsed)
+    parsed_canaries = tuple(parse_canary(text) for text in canaries)
+    key_source = None if keys is None else source_of(keys)
+    request = DrillOrder(source, selected, server_binary, key_source, parsed_canaries)
     with operation(progress) as context:
-        return DRILL.run(order, context)
+        return DRILL.run(request, context)
 
 
 def _place(file: object) -> str:
-    """The path for a `KeySource`: never the "-" that asks people."""
+    """Return a key file's absolute path for a `KeySource`. "-" names a file here: the API never prompts."""
     if not isinstance(file, str | PathLike):
         why = f"expected the path of a file, not a {type(file).__name__}"
         raise ConfigurationError("read the unseal keys", why, hint="write the keys into a file, one per line")
@@ -69,7 +70,7 @@ def _place(file: object) -> str:
 
 
 def source_of(keys: Keys) -> KeySource:
-    """The source of these keys."""
+    """Convert the API's `Keys` into the executor's `KeySource`."""
     return KeySource(
         unseal_keys=(_place(keys.unseal_keys),) if keys.unseal_keys else (),
         static_key=(keys.static_key,) if keys.static_key else (),

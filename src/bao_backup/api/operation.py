@@ -1,6 +1,6 @@
-"""Runs one operation of the API: its progress goes to the caller's callback, which can also cancel it.
+"""What all API operations share: the run context, progress callbacks, and path arguments.
 
-The files that the API's callers name.
+An operation's progress goes to the caller's callback, which can also cancel it.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from bao_backup.flows.run_context import RunContext
 class Progress:
     """The progress of an operation, for its callback."""
 
-    #: What has happened or begins; "" for the bytes of a transfer.
+    #: What just happened or is starting; "" for a byte count during a transfer.
     message: str = ""
     #: Bytes so far in this attempt, and of the whole backup where that is known.
     size: int = 0
@@ -48,7 +48,7 @@ class _CallbackReporter:
         self._call(Progress(size=size, total=total))
 
     def waiting(self, whom: str) -> None:
-        """Messages say what the run does."""
+        """Do nothing: the reported messages already say what the run is doing."""
 
     def _call(self, progress: Progress) -> None:
         if self._callback is None or self.failure is not None:
@@ -62,7 +62,7 @@ class _CallbackReporter:
 
 @contextmanager
 def operation(progress: OnProgress | None, seconds: float | None = None) -> Iterator[RunContext]:
-    """The context of one operation. Whatever ends the operation early also ends its threads."""
+    """Yield the `RunContext` of one operation. Whatever aborts the operation also stops its threads."""
     clock = SystemClock()
     cancellation = Cancellation(clock, seconds)
     reporter = _CallbackReporter(progress, cancellation)
@@ -78,5 +78,5 @@ def operation(progress: OnProgress | None, seconds: float | None = None) -> Iter
 
 
 def paths_of(given: Iterable[Path] | Path | str) -> tuple[Path, ...]:
-    """The paths of an argument that takes several. A single one is not split into its characters."""
+    """Convert one path or several into a tuple. A single string is not split into its characters."""
     return (Path(given),) if isinstance(given, str | os.PathLike) else tuple(map(Path, given))

@@ -26,12 +26,12 @@ from bao_backup.terminal.progress import LogReporter
 
 
 def key_check(unseal_keys: Path | None) -> CheckKeys | None:
-    """Reads the unseal keys in this file or folder, and checks them against a backup."""
+    """Return a function that checks the unseal keys in this file or folder against a backup, or None."""
     if unseal_keys is None:
         return None
-    places = source_of(Keys(unseal_keys=unseal_keys)).unseal_keys
-    require_key_files(places)
-    return partial(check_unseal_keys, places, LogReporter())
+    locations = source_of(Keys(unseal_keys=unseal_keys)).unseal_keys
+    require_key_files(locations)
+    return partial(check_unseal_keys, locations, LogReporter())
 
 
 def plan_cluster_restore(
@@ -41,16 +41,16 @@ def plan_cluster_restore(
     progress: OnProgress | None,
     ports: RestorePorts,
 ) -> Proposal:
-    """Do the checks of `restore_cluster`. See `Catalogue.plan_restore`."""
+    """Run the checks of `restore_cluster`, and return the proposal. See `Catalogue.plan_restore`."""
     RestoreLocks(default_state(), target).check()
     with operation(progress) as context:
         settings = find_settings(context)
         context.cancellation.limit(settings.deadline_seconds)
-        ended = plan_restore(settings, context, environment, lambda _proposal, _stop: None, ports)
-        if ended.plan is None:
-            assert ended.error is not None  # noqa: S101 - it has one of the two
-            raise ended.error
-        return ended.plan
+        outcome = plan_restore(settings, context, environment, lambda _proposal, _stop: None, ports)
+        if outcome.plan is None:
+            assert outcome.error is not None  # noqa: S101 - it has one of the two
+            raise outcome.error
+        return outcome.plan
 
 
 def restore_cluster(
@@ -67,23 +67,24 @@ def restore_cluster(
     with operation(progress) as context:
         settings = find_settings(context)
 
-        def agree(proposal: Proposal, _: Cancellation) -> None:
-            doing, hint = f"restore {settings.namespace}/{settings.name}", "nothing was changed"
+        def require_confirmation(proposal: Proposal, _: Cancellation) -> None:
+            doing = f"restore {settings.namespace}/{settings.name}"
+            hint = "nothing was changed"
             try:
-                agreed = confirm(proposal)
+                confirmed = confirm(proposal)
             except BaoBackupError:
                 raise
-            except Exception as error:  # the caller's, so no defect of this program
+            except Exception as error:  # raised by the caller's code, so not a bug of this program
                 raise InterruptedRunError(doing, "confirm raised an exception", hint=hint) from error
-            if agreed is not True:
+            if confirmed is not True:
                 raise ConfigurationError(doing, "confirm did not return True", hint=hint)
 
         context.cancellation.limit(settings.deadline_seconds)
-        ended = execute_restore(
-            settings, context, environment, agree, lambda: locks.hold(datetime.now(UTC)), ports
+        outcome = execute_restore(
+            settings, context, environment, require_confirmation, lambda: locks.hold(datetime.now(UTC)), ports
         )
-        unrecorded = locks.record_warnings(ended.result)
-        if ended.restored is None:
-            assert ended.error is not None  # noqa: S101 - it has one of the two
-            raise ended.error
-        return replace(ended.restored, warnings=(*ended.restored.warnings, *unrecorded))
+        record_warnings = locks.record_warnings(outcome.result)
+        if outcome.restored is None:
+            assert outcome.error is not None  # noqa: S101 - it has one of the two
+            raise outcome.error
+        return replace(outcome.restored, warnings=(*outcome.restored.warnings, *record_warnings))

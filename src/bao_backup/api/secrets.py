@@ -1,4 +1,4 @@
-"""A backup that its keys have opened: its secrets and policies are listed, read, compared and restored."""
+"""`OpenBackup`: lists, reads, compares and restores the secrets and policies of a decrypted backup."""
 
 from __future__ import annotations
 
@@ -45,9 +45,9 @@ T = TypeVar("T")
 class SecretEntry:
     """A secret or a policy, without its value."""
 
-    #: With namespace and engine.
+    #: The full path, including namespace and mount.
     path: str
-    #: The current one. None without versions.
+    #: The current version. None in an unversioned engine.
     version: int | None
     #: As `secrets list` prints it, such as "there" or "deleted".
     state: str
@@ -75,24 +75,26 @@ class SecretDifference:
     #: "item", "engine", "auth method", "namespace", "audit device", or "area": records that differ, and that
     #: are not compared one by one, such as the groups.
     kind: str = "item"
-    #: For people. Empty for an item.
+    #: A human-readable description. Empty for an item.
     note: str = ""
 
 
 def _with_any_copy(
     method: Callable[Concatenate[OpenBackup, P], T],
 ) -> Callable[Concatenate[OpenBackup, P], T]:
-    """Repeat the operation with another copy if the backup turns out to be damaged or lost."""
+    """Decorate a method to retry with another copy if the backup turns out to be damaged or lost."""
 
     @wraps(method)
-    def repeated(self: OpenBackup, /, *arguments: P.args, **options: P.kwargs) -> T:
+    def wrapper(self: OpenBackup, /, *arguments: P.args, **options: P.kwargs) -> T:
         return read_any(self._copies, lambda: method(self, *arguments, **options))
 
-    return repeated
+    return wrapper
 
 
 class OpenBackup:
-    """Use `Catalogue.open_backup` or `open_snapshot` to get one. It holds the keys until it is freed.
+    """A backup that was opened with its keys, which it holds until it is freed.
+
+    Use `Catalogue.open_backup` or `open_snapshot` to get one.
 
     A path is written as for `kv get`, and may begin with a namespace. A policy is sys/policies/acl/NAME.
 
@@ -108,7 +110,9 @@ class OpenBackup:
         identities: tuple[object, ...] = (),
     ) -> None:
         self.warnings: list[str] = []
-        self._progress, self._keys, self._identities = progress, keys, identities
+        self._progress = progress
+        self._keys = keys
+        self._identities = identities
         with operation(progress) as context:
             self._found = find(context, self._warn)
             self._copies = [self._found] if isinstance(self._found, Copies) else []
@@ -116,50 +120,53 @@ class OpenBackup:
 
     @_with_any_copy
     def secrets(self, path: str) -> Iterable[SecretEntry]:
-        """What is below a path, sorted. The backup is verified, and the list need not fit into memory."""
+        """List the secrets below a path, sorted. Verifies the backup. The list need not fit into memory."""
         with self._reading() as source:
-            (mount, below), gaps = self._locate(source, path, values=False), Gaps()
-            found = list_secrets(source, self._keyrings, mount, below, gaps)
+            mount, subpath = self._locate(source, path, values=False)
+            gaps = Gaps()
+            listing = list_secrets(source, self._keyrings, mount, subpath, gaps)
             self._finish(source, gaps)
             now = source.context.clock.now()
 
-        def entry(each: ListedSecret) -> SecretEntry:
-            state = each.metadata.find(0) if each.metadata else None
-            version = each.metadata.current if each.metadata else None
-            return SecretEntry(mount.full_path + each.name, version, each.stock.describe(state, now))
+        def to_entry(secret: ListedSecret) -> SecretEntry:
+            state = secret.metadata.find(0) if secret.metadata else None
+            version = secret.metadata.current if secret.metadata else None
+            return SecretEntry(mount.full_path + secret.name, version, secret.stock.describe(state, now))
 
-        return Repeatable(lambda: map(entry, found))
+        return Repeatable(lambda: map(to_entry, listing))
 
     @_with_any_copy
     def get(self, path: str, *, version: int = 0) -> SecretValue:
-        """One secret or policy. `version` 0 is the current one."""
+        """Read one secret or policy. `version` 0 is the current one."""
         with self._reading() as source:
             secret = read_secret(source, self._keyrings, *self._locate(source, path), version)
-            state, now = secret.state, source.context.clock.now()
+            state = secret.state
+            now = source.context.clock.now()
         data = msgspec.json.decode(msgspec.json.encode(secret.data))  # fractions become floats
         deleted = state is not None and state.is_deleted(now)
         return SecretValue(data, secret.settings, state.version if state else None, deleted)
 
     def diff(self, newer: OpenBackup, path: str = "") -> Iterable[SecretDifference]:
-        """What differs below a path from this backup to a newer one."""
+        """Return the differences below a path between this backup and a newer one."""
         return read_any([*self._copies, *newer._copies], lambda: self._diff(newer, path))
 
     def _diff(self, newer: OpenBackup, path: str) -> Iterable[SecretDifference]:
-        with self._reading() as source, newer._reading() as other:
-            old, new = ComparedBackup(source, self._keyrings), ComparedBackup(other, newer._keyrings)
+        with self._reading() as source, newer._reading() as newer_source:
+            old = ComparedBackup(source, self._keyrings)
+            new = ComparedBackup(newer_source, newer._keyrings)
             differences, compared = compare_secrets(old, new, path.lstrip("/"))
             self._finish(source, old.gaps)
-            self._finish(other, new.gaps)
-            below = path.lstrip("/")
-            if below and not (compared or has_path(old, below) or has_path(new, below)):
+            self._finish(newer_source, new.gaps)
+            prefix = path.lstrip("/")
+            if prefix and not (compared or has_path(old, prefix) or has_path(new, prefix)):
                 raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
             structure = [
                 SecretDifference(change.change.value, str(change.location), change.subject.value, change.note)
-                for change in compare_structure(old, new, below)
+                for change in compare_structure(old, new, prefix)
             ]
         return Repeatable(
             lambda: chain(
-                (SecretDifference(each.change.value, each.secret.path) for each in differences), structure
+                (SecretDifference(item.change.value, item.secret.path) for item in differences), structure
             )
         )
 
@@ -177,7 +184,7 @@ class OpenBackup:
         enable: bool = False,
         allow_lost_restrictions: bool = False,
     ) -> RestorePlan:
-        """What `restore` would write. Writes nothing."""
+        """Return the plan of what `restore` would write. Writes nothing."""
         request = ItemRequest(path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions)
         with self._planned(request, server, server_binary) as restore:
             return plan_of(restore)
@@ -197,10 +204,10 @@ class OpenBackup:
         enable: bool = False,
         allow_lost_restrictions: bool = False,
     ) -> RestorePlan:
-        """Write into a running server, as `secrets restore` with the options of these names.
+        """Restore secrets into a running server, like `secrets restore` with the options of these names.
 
         Nothing is written unless `confirm` returns True for the plan. Returns the plan once all of it is
-        done, and raises BaoBackupError otherwise. The same call then goes on.
+        done, and raises BaoBackupError otherwise. Repeating the call then resumes the restore.
         """
         request = ItemRequest(path, recursive, overwrite, into, version, "", enable, allow_lost_restrictions)
         with self._planned(request, server, server_binary) as restore:
@@ -228,11 +235,13 @@ class OpenBackup:
     def _planned(
         self, request: ItemRequest, server: Server, binary: Path | None
     ) -> Iterator[OneRestore | ManyRestore]:
+        """Plan a restore, and yield it while the session with the server is open."""
         with self._reading() as source, closing(ItemRestore(request, access_of(server))) as items:
             yield items.plan(source, self._unsealed, binary, self._warn)
 
     @contextmanager
     def _reading(self) -> Iterator[SnapshotSource]:
+        """Start an operation, and yield the snapshot to read. Reopens the backup after a failover."""
         with operation(self._progress) as context:
             if self._read_from != [copies.current for copies in self._copies]:
                 self._open(context)
@@ -242,14 +251,16 @@ class OpenBackup:
 
     def _open(self, context: RunContext) -> None:
         """Open the file, or the current copy of the backup."""
-        found, keyed = self._found, context._replace(identities=self._identities)
-        source = (
-            found.open(lambda copy: copy.source(keyed), partly=True) if isinstance(found, Copies) else found
-        )
+        read_context = context._replace(identities=self._identities)
+        if isinstance(self._found, Copies):
+            source = self._found.open(lambda copy: copy.source(read_context), partly=True)
+        else:
+            source = self._found
         (self._unsealed,) = source_of(self._keys).unseal_all(
             [source], context.cancellation, LogReporter(), self._warn
         )
-        self._source, self._keyrings = source, self._unsealed.keyrings
+        self._source = source
+        self._keyrings = self._unsealed.keyrings
         self._read_from = [copies.current for copies in self._copies]
 
     def _locate(self, source: SnapshotSource, path: str, *, values: bool = True) -> tuple[Mount, str]:
@@ -258,6 +269,7 @@ class OpenBackup:
         return mount, name
 
     def _finish(self, source: SnapshotSource, gaps: Gaps) -> None:
+        """Warn of what a read skipped, and verify the backup. Raises if it is damaged."""
         for warning in gaps.warnings:
             self._warn(f"{source.name}: {warning}")
         raise_if_damaged(source, gaps)
@@ -274,9 +286,10 @@ def open_snapshot(
 
     `identities` are files with the private keys that decrypt an encrypted backup.
     """
-    snapshot, loaded = SnapshotFile(file), identities_in(paths_of(identities))
+    snapshot = SnapshotFile(file)
+    loaded_identities = identities_in(paths_of(identities))
 
     def find(context: RunContext, _warn: Callable[[str], None]) -> SnapshotSource:
-        return open_source(snapshot, snapshot.head(str(file)), context._replace(identities=loaded))
+        return open_source(snapshot, snapshot.head(str(file)), context._replace(identities=loaded_identities))
 
-    return OpenBackup(find, keys, progress, loaded)
+    return OpenBackup(find, keys, progress, loaded_identities)

@@ -33,13 +33,13 @@ def find_changes(
     *,
     values: bool,
 ) -> History:
-    """The history of a path in the backups between two times."""
+    """Return the history of a path in the backups within `times`, which is (since, until)."""
     if any(time is not None and time.tzinfo is None for time in times):
         raise ConfigurationError(
             "select backups", "a datetime has no time zone", hint="add tzinfo=datetime.UTC"
         )
     with operation(progress) as context:
-        found = find_history(
+        history = find_history(
             selected,
             Selection(since=times[0], until=times[1]),
             path.lstrip("/"),
@@ -50,11 +50,11 @@ def find_changes(
             warn=lambda warning: context.reporter.report(f"warning: {warning}"),
             lookup=lookup(context),
         )
-    return dataclasses.replace(found, changes=Repeatable(lambda: map(_with_floats, found.changes)))
+    return dataclasses.replace(history, changes=Repeatable(lambda: map(_with_floats, history.changes)))
 
 
 def _with_floats(change: SecretChange) -> SecretChange:
-    """The command keeps fractions as they are written."""
+    """Convert the fractional numbers in a change's fields to floats. The command keeps them as written."""
     if change.fields is msgspec.UNSET:
         return change
     return replace(change, fields=msgspec.json.decode(msgspec.json.encode(change.fields)))

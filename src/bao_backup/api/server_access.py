@@ -1,4 +1,4 @@
-"""The servers of a cluster, as the API's callers name them."""
+"""`Server`: the addresses of a cluster and its login, as the API's callers specify them."""
 
 from __future__ import annotations
 
@@ -29,13 +29,15 @@ class Server:
 
 
 def access_of(server: Server) -> ServerAccess:
-    """The server's settings. Raises ConfigurationError for a wrong address."""
+    """Convert the API's `Server` into run settings. Raises ConfigurationError for an invalid address."""
     for address in server.addresses:
         parse_address(address)
     auth = Auth(
         method=AuthMethod.TOKEN, file="" if server.token_file is None else absolute_name(server.token_file)
     )
-    certificate, key = [absolute_name(file) for file in server.client_certificate or ()] or ["", ""]
+    certificate = key = ""
+    if server.client_certificate:
+        certificate, key = map(absolute_name, server.client_certificate)
     return ServerAccess(
         connection=ConnectionSpec(
             addresses=server.addresses,

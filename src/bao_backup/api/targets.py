@@ -1,4 +1,4 @@
-"""The further targets of a catalogue, and the lookup among all of them."""
+"""The primary and secondary targets of a `Catalogue`, and the lookup of backups across them."""
 
 from __future__ import annotations
 
@@ -24,20 +24,20 @@ class OpenPlace(NamedTuple):
 
 
 class ProgramAdvice:
-    """The `Advice` for a program."""
+    """`LookupHints` for the API: they name method calls instead of commands."""
 
     def read_from(self, target: str) -> str:
-        """As of Advice."""
+        """Return the hint for reading a backup from another target."""
         return f"to read it there, use the catalogue of the target {target}"
 
     def restore_key(self, key: str) -> str:
-        """As of Advice."""
+        """Return the hint for restoring a specific backup."""
         return f"restore the key {key}"
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:  # noqa: ARG002
-        """As of Advice."""
-        keyed = ", opened with its identities," * decrypts
-        return f"to repair it, call copy() of the catalogue of {source}{keyed} with that of {into}"
+        """Return the hint for repairing a backup in `into` from its copy in `source`."""
+        condition = ", opened with its identities," if decrypts else ""
+        return f"to repair it, call copy() of the catalogue of {source}{condition} with that of {into}"
 
 
 class ClusterTargets:
@@ -49,15 +49,16 @@ class ClusterTargets:
     def __init__(
         self, primary: OpenPlace, secondaries: Mapping[str, OpenPlace], fallbacks: Sequence[str]
     ) -> None:
-        doing, prefix = "open the secondary targets", primary.location.prefix
+        doing = "open the secondary targets"
+        prefix = primary.location.prefix
         if PRIMARY in secondaries:
             why = f"the name {PRIMARY} is reserved for the first target"
             raise ConfigurationError(doing, why, hint="choose another name")
         if isinstance(fallbacks, str) or not set(fallbacks) <= secondaries.keys():
             hint = "pass a list of names from secondary_targets"
             raise ConfigurationError(doing, "fallbacks names an unknown target", hint=hint)
-        for name, place in secondaries.items():
-            if place.location.prefix != prefix:
+        for name, target in secondaries.items():
+            if target.location.prefix != prefix:
                 why = f"a copy keeps its key, which begins with {prefix}/"
                 raise ConfigurationError(doing, why, hint=f"open {name} with this prefix and cluster")
         self.primary = primary
@@ -68,25 +69,25 @@ class ClusterTargets:
     def other_sources(self) -> tuple[OtherSource, ...]:
         """The secondary targets, for a restore."""
         return tuple(
-            OtherSource(name=name, location=place.location, fallback=name in self._deciding)
-            for name, place in self._places.items()
+            OtherSource(name=name, location=target.location, fallback=name in self._deciding)
+            for name, target in self._places.items()
             if name != PRIMARY
         )
 
     def store_at(self, location: BackupLocation, _environment: Mapping[str, str]) -> Store:
-        """The open store of one of the targets. Each has credentials of its own."""
-        return next(place.store for place in self._places.values() if place.location == location)
+        """Return the already open store of a target, since each target has its own credentials."""
+        return next(target.store for target in self._places.values() if target.location == location)
 
     def lookup(
         self, trusted: Sequence[PublicKey], context: RunContext, warn: Callable[[str], None] | None = None
     ) -> Lookup | None:
-        """Begin to list the targets. None if there is only the primary one."""
+        """Start listing all targets, and return the lookup. None if there is only the primary one."""
         if len(self._places) == 1:
             return None
 
-        def named(name: str, place: OpenPlace) -> NamedTarget:
-            return NamedTarget(name, place.location.target, lambda: place.store, name in self._deciding)
+        def to_named_target(name: str, opened: OpenPlace) -> NamedTarget:
+            return NamedTarget(name, opened.location.target, lambda: opened.store, name in self._deciding)
 
-        every = [named(name, place) for name, place in self._places.items()]
-        targets = Targets(every, self.primary.location.prefix, context, warn=warn)
+        named_targets = [to_named_target(name, opened) for name, opened in self._places.items()]
+        targets = Targets(named_targets, self.primary.location.prefix, context, warn=warn)
         return Lookup(targets, trusted, ProgramAdvice())

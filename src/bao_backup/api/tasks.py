@@ -1,4 +1,4 @@
-"""Runs scrub, copy and prune for the API: it checks what the command line's options check, and raises."""
+"""Runs scrub, copy and prune for the API: validates arguments as the CLI does, and raises failures."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 
 
 def scrub(selected: SelectedBackups, policy: ScrubPolicy, progress: OnProgress | None) -> ScrubOutcome:
-    """Scrub. If a backup failed, raise its error after the others were read."""
+    """Verify the backups that are due. If one fails, raise its error after the others were read."""
     if not 1 <= policy.every_days <= 3650 or policy.max_bytes < 0:
         raise ConfigurationError(
             "scrub the backups", "every_days must be from 1 to 3650, and max_bytes at least 0"
@@ -48,9 +48,9 @@ def copy(
     *,
     inherits: bool,
 ) -> tuple[VerifiedBackup, ...]:
-    """Copy. If a backup failed, raise its error after the others were copied.
+    """Copy backups to another target. If one fails, raise its error after the others were copied.
 
-    With `inherits`, a second target without recipients has those of the first.
+    With `inherit_recipients`, a destination without recipients uses those of the source.
     """
     doing = f"copy to {into.target.location}"
     if into.prefix != selected.prefix:
@@ -58,19 +58,19 @@ def copy(
         raise ConfigurationError(doing, why, hint="open the second catalogue with this prefix and cluster")
     if since is not None and since.tzinfo is None:
         raise ConfigurationError(doing, "`since` has no time zone")
-    second = destination_of(selected, into.target) if inherits else into.target
-    order = CopyOrder(selected, second, Selection(since=since))
+    destination = destination_of(selected, into.target) if inherits else into.target
+    request = CopyOrder(selected, destination, Selection(since=since))
     with operation(progress) as context:
-        done = COPY.run(order, context)
-        keep_warnings(done.warnings)
-        if done.error is not None:
-            raise done.error
-    _raise_first_failure(doing, done.verdicts)
-    return tuple(done.verdicts)
+        result = COPY.run(request, context)
+        keep_warnings(result.warnings)
+        if result.error is not None:
+            raise result.error
+    _raise_first_failure(doing, result.verdicts)
+    return tuple(result.verdicts)
 
 
 def plan_prune(selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str) -> Plan:
-    """The plan of a prune."""
+    """Return what a prune would keep and delete."""
     with operation(None) as context:
         return PRUNE.plan(_prune_order(selected, policy, cluster_id), context).plan
 
@@ -78,38 +78,39 @@ def plan_prune(selected: SelectedBackups, policy: RetentionPolicy, cluster_id: s
 def prune(
     selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str, progress: OnProgress | None
 ) -> RetentionOutcome:
-    """Prune. If a deletion was refused, raise its error after the others were made."""
+    """Apply retention. If a deletion is denied, raise its error after the other deletions."""
     with operation(progress) as context:
-        done = PRUNE.run(_prune_order(selected, policy, cluster_id), context)
-        if done.error is not None:
-            raise done.error
-    return done.outcome
+        result = PRUNE.run(_prune_order(selected, policy, cluster_id), context)
+        if result.error is not None:
+            raise result.error
+    return result.outcome
 
 
 def _prune_order(selected: SelectedBackups, policy: RetentionPolicy, cluster_id: str) -> PruneOrder:
+    """Validate the policy, and build the request. Raises ConfigurationError."""
     for rules in filter(None, (policy, policy.pre_upgrade)):
-        if wrong := _wrong_rules(rules):
+        if invalid := _wrong_rules(rules):
             hint = "use counts of 0 or more, positive durations, and a time zone such as Europe/Berlin"
             raise ConfigurationError(
-                "read the retention policy", f"invalid fields: {', '.join(wrong)}", hint=hint
+                "read the retention policy", f"invalid fields: {', '.join(invalid)}", hint=hint
             )
     return PruneOrder(selected, policy, cluster_id)
 
 
 def _wrong_rules(rules: ClassPolicy) -> list[str]:
-    wrong = [name for name, value in asdict(rules).items() if isinstance(value, int) and value < 0]
+    invalid = [name for name, value in asdict(rules).items() if isinstance(value, int) and value < 0]
     if rules.max_age is not None and not (
         isinstance(rules.max_age, timedelta) and rules.max_age > timedelta()
     ):
-        wrong.append("max_age")
+        invalid.append("max_age")
     if rules.time_zone != "UTC" and rules.time_zone not in available_timezones():
-        wrong.append("time_zone")
-    return wrong
+        invalid.append("time_zone")
+    return invalid
 
 
 def _raise_first_failure(doing: str, verdicts: Iterable[VerifiedBackup]) -> None:
-    failed = [each for each in verdicts if each.verdict is VerifyVerdict.FAILED]
+    failed = [backup for backup in verdicts if backup.verdict is VerifyVerdict.FAILED]
     if failed:
         why = f"{count_in_words(len(failed), 'backup')} failed; first error: {failed[0].message}"
-        details = "\n".join(f"{each.key}: {each.message}" for each in failed)
+        details = "\n".join(f"{backup.key}: {backup.message}" for backup in failed)
         raise error_type_of(failed[0].reason)(doing, why, hint="", details=details)

@@ -1,4 +1,4 @@
-"""The ports of a restore drill: an isolated server, and what its operator asks of it."""
+"""The ports of a restore drill: an isolated server's process, and the API calls that set it up."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from bao_backup.core.server.nodes import NodeState
 
 
 class ServerTrouble(NamedTuple):
-    """Why a server has ended, or has given up becoming active."""
+    """Why a server has exited, or cannot become active."""
 
     why: str
     #: Whether the cause is outside of the server and its data, such as a full disk or a signal.
@@ -19,7 +19,7 @@ class ServerTrouble(NamedTuple):
 
 
 class IsolatedServer(Protocol):
-    """A server with no data, which reaches nothing but itself."""
+    """A server that starts without data, and has no network access."""
 
     @property
     def program(self) -> Release:
@@ -27,47 +27,50 @@ class IsolatedServer(Protocol):
         ...
 
     def start(self) -> None:
-        """Start the server, or end it and start it again with its data. Returns when it listens.
+        """Start the server, or restart it with its data. Returns once it listens.
 
-        Raises NotIsolatedError before anything can be sent to a server whose isolation is not proven, and
+        Raises NotIsolatedError, before anything can be sent, if its isolation cannot be verified, and
         DrillInconclusiveError if the server does not listen.
         """
         ...
 
     def stop(self) -> None:
-        """End the server, so that every call to it returns. Safe in any thread, and in a signal handler."""
+        """Kill the server, so that pending calls return. Safe in any thread, and in a signal handler."""
         ...
 
     def trouble(self, *, failed: bool) -> ServerTrouble | None:
-        """What went wrong since the last start, or None. `failed`: whether a call to the server failed."""
+        """Return what went wrong with the server since its last start, or None.
+
+        `request_failed` says whether a request to the server has failed.
+        """
         ...
 
     def free_bytes(self) -> int:
-        """The room that is left for the server's files."""
+        """Return the free disk space for the server's files."""
         ...
 
     def read_log(self) -> str:
-        """The end of the server's log."""
+        """Return the tail of the server's log."""
         ...
 
     def close(self) -> None:
-        """End the server and delete its data. The same happens if this process is killed."""
+        """Stop the server and delete its data. The same happens if this process is killed."""
         ...
 
 
 class ServerSetup(Protocol):
-    """The setup of a server before anybody can log in to it.
+    """The API calls that initialise, load, unseal and query a drill's server.
 
-    Keys and tokens are those of the drill: none of them opens anything else. All methods raise
-    DrillFailedError if the server refuses, and DrillInconclusiveError if it does not answer.
+    Keys and tokens are the drill's own: none of them opens anything else. All methods raise DrillFailedError
+    if the server rejects the request, and DrillInconclusiveError if it does not respond.
     """
 
     def state(self) -> NodeState:
-        """The server's state. No answer is a valid state."""
+        """Return the server's state. An unresponsive server is a state, not an error."""
         ...
 
     def initialise(self) -> bytes:
-        """Give a new server its only key, unseal it, and log in with its root token. Returns the key."""
+        """Initialise and unseal a new server, log in as root, and return its only unseal key."""
         ...
 
     def unseal(self, key: bytes) -> None:
@@ -75,7 +78,7 @@ class ServerSetup(Protocol):
         ...
 
     def log_in(self, key: bytes) -> None:
-        """Make a root token with the only unseal key, and use it from now on."""
+        """Generate a root token with the only unseal key, and use it from now on."""
         ...
 
     def unseal_namespace(self, path: str, key: bytes) -> None:
@@ -91,13 +94,13 @@ class ServerSetup(Protocol):
         ...
 
     def snapshot(self) -> Generator[bytes, None, None]:
-        """The chunks of a snapshot of the server's data."""
+        """Stream a snapshot of the server's data."""
         ...
 
     def ask_mount(self, mount: Mount) -> str:
-        """The server's refusal if it does not serve this mount; otherwise empty. Changes nothing."""
+        """Return the server's error message if it does not serve this mount, else "". Changes nothing."""
         ...
 
     def read_secret(self, mount: Mount, name: str) -> Mapping[str, Any] | None:
-        """The fields of a secret in a KV engine; None if there is none."""
+        """Return the fields of a secret in a KV engine, or None if it does not exist."""
         ...

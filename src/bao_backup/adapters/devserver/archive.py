@@ -1,4 +1,4 @@
-"""The cluster's state as a snapshot archive, and back."""
+"""Converts the development cluster's state to and from a snapshot archive."""
 
 from __future__ import annotations
 
@@ -26,31 +26,32 @@ class ReadSnapshot(NamedTuple):
 
     records: dict[bytes, bytes]
     raft_index: int
-    #: Other keys sealed it.
+    #: Whether it was sealed with another cluster's keys.
     foreign: bool
 
 
 class ForeignError(Exception):
-    """A whole archive, but of another cluster."""
+    """The archive is valid, but was sealed with another cluster's keys."""
 
 
 def take(cluster: DevelopmentCluster) -> Iterator[bytes]:
-    """Stream the state as it is now."""
+    """Stream a snapshot of the cluster's current state."""
     with cluster.lock:
         records = functools.partial(
             _records, cluster.content.records(cluster.barrier, VERSION), cluster.barrier, cluster.padding
         )
-        index, term = cluster.index, cluster.term
+        index = cluster.index
+        term = cluster.term
         servers = [Server(id=node.name, address=raft_address(node.address)) for node in cluster.nodes]
         sealed = cluster.barrier.seal(cluster.id.encode())
     return build_archive(records, index=index, term=term, servers=servers, sealed=sealed, level=cluster.level)
 
 
 def read(cluster: DevelopmentCluster, file: IO[bytes], *, force: bool) -> ReadSnapshot:
-    """Check a snapshot, and read its data.
+    """Verify a snapshot, and read its records.
 
-    Raises ArchiveError for an incomplete or invalid snapshot. Without `force`, raises ForeignError for a
-    snapshot that other keys sealed.
+    Raises ArchiveError for an incomplete or invalid snapshot. Without `force`, raises ForeignSnapshotError
+    for a snapshot that other keys sealed.
     """
     reader = ArchiveReader()
     while chunk := file.read(_READ_SIZE):
@@ -60,19 +61,19 @@ def read(cluster: DevelopmentCluster, file: IO[bytes], *, force: bool) -> ReadSn
     with tarfile.open(fileobj=file, mode="r:gz") as archive:
         try:
             cluster.barrier.open(_member(archive, "SHA256SUMS.sealed").read())
-            foreign = False
+            is_foreign = False
         except BarrierError as error:
             if not force:
                 raise ForeignError from error
-            foreign = True
-        found = {key: value for key, value in _read_records(_member(archive, "state.bin")) if _is_kept(key)}
-    return ReadSnapshot(found, contents.meta.index, foreign)
+            is_foreign = True
+        records = {key: value for key, value in _read_records(_member(archive, "state.bin")) if _is_kept(key)}
+    return ReadSnapshot(records, contents.meta.index, is_foreign)
 
 
 def put_back(cluster: DevelopmentCluster, restored: ReadSnapshot) -> None:
     """Replace the state by that of the snapshot. Seal the cluster if the snapshot has other keys."""
     with cluster.lock:
-        # As Raft does it: the snapshot gets the index behind the newest, and writes follow it.
+        # As in Raft: the snapshot gets the index after the newest, and writes follow it.
         cluster.index = max(cluster.index, restored.raft_index) + 2
         if restored.foreign:
             cluster.take_foreign(restored.records)
@@ -81,7 +82,7 @@ def put_back(cluster: DevelopmentCluster, restored: ReadSnapshot) -> None:
 
 
 def raft_address(address: str) -> str:
-    """The Raft address of a node: by convention, the next port."""
+    """Return the Raft address of a node: by convention, its API port plus one."""
     parts = urlsplit(address)
     return f"{parts.hostname}:{(parts.port or 0) + 1}"
 
@@ -91,18 +92,18 @@ def _is_kept(key: bytes) -> bool:
 
 
 def _records(state: dict[bytes, bytes], barrier: Barrier, padding: int) -> Iterator[Record]:
-    """All records, sorted by key, as a real server's storage gives them."""
+    """Yield the state and the padding, sorted by key like a real server's storage."""
     yield from heapq.merge(state.items(), _padding(barrier, padding))
 
 
 def _padding(barrier: Barrier, padding: int) -> Iterator[Record]:
-    head = barrier.seal(b"")[:HEAD_SIZE]
+    header = barrier.seal(b"")[:HEAD_SIZE]
     # Random slices of one random block: they do not compress, and are cheap to make.
     block = random.Random(padding).randbytes(2 * PAD_SIZE + 1)  # noqa: S311 - filling, not a secret
     for number in range(-(-padding // PAD_SIZE)):
         size = min(PAD_SIZE, padding - number * PAD_SIZE)
         start = number * 4099 % PAD_SIZE
-        yield f"{MOUNT}/padding/{number:08}".encode(), head + block[start : start + size]
+        yield f"{MOUNT}/padding/{number:08}".encode(), header + block[start : start + size]
 
 
 def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
@@ -113,7 +114,7 @@ def _member(archive: tarfile.TarFile, name: str) -> IO[bytes]:
 
 
 def _read_records(state: IO[bytes]) -> Iterator[Record]:
-    """Key and value of each record: a length, then fields of a tag, a length, and their bytes."""
+    """Yield the key and value of each record. A record is a length, then fields of tag, length and bytes."""
     while (size := _varint(state)) is not None:
         end = state.tell() + size
         fields = {b"\x0a": b"", b"\x12": b""}

@@ -1,10 +1,7 @@
-"""The API of a node: authorizes each request, and answers as OpenBao does.
+"""The HTTP API of a development node: logins, status, tokens, KV secrets, snapshots and restores.
 
-Status codes and bodies are those of OpenBao 2.4.4; a test compares them.
-
-The five ways to log in, as far as a development server needs them.
-
-Receives a snapshot as a leader: checks it, answers, and then applies it.
+`handle_request` authorizes each request and routes it. Status codes and bodies are those of OpenBao 2.4.4; a
+test compares them.
 """
 
 from __future__ import annotations
@@ -32,14 +29,14 @@ NOT_ALLOWED = "1 error occurred:\n\t* permission denied\n\n"
 _NEEDED = {"GET": {"read"}, "PUT": {"update", "create"}, "POST": {"update", "create"}}
 _NEVER = "0001-01-01T00:00:00Z"
 
-#: Status, the answer's `auth` when it is good, and the server's message when it is not.
+#: The HTTP status, the response's `auth` on success, and the error message on failure.
 Judgement = tuple[int, Body | None, str]
 #: The account with this name may restore. All others may read snapshots.
 _RESTORES = "restore"
 
 
 def log_in(cluster: DevelopmentCluster, mount: str, rest: list[str], given: Body) -> Judgement:
-    """Answer a login at a mount; `rest` is what the path has after "login"."""
+    """Handle a login at an auth mount. `subpath` has the path segments after "login"."""
     match mount:
         case "userpass":
             return _user(cluster, "/".join(rest), str(given.get("password", "")))
@@ -79,6 +76,7 @@ def _jwt(cluster: DevelopmentCluster, mount: str, role: str, jwt: str) -> Judgem
 
 
 def _auth(cluster: DevelopmentCluster, name: str, metadata: dict[str, str]) -> Body:
+    """Issue a token for an account, and return the `auth` object of the login response."""
     policies = ("default", "restore" if name == _RESTORES else "snapshot")
     return {
         "client_token": cluster.grant(policies),
@@ -102,22 +100,22 @@ def restore(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Reques
         cluster.submissions += 1
     magic = request.content.read(2)
     request.content.seek(0)
-    failed = "1 error occurred:\n\t* failed to {}\n\n"
+    error_template = "1 error occurred:\n\t* failed to {}\n\n"
     if magic != b"\x1f\x8b":
-        return refuse(500, failed.format("decompress snapshot: gzip: invalid header"))
+        return refuse(500, error_template.format("decompress snapshot: gzip: invalid header"))
     try:
-        restored = archive.read(cluster, request.content, force=request.path == FORCE_PATH)
+        snapshot = archive.read(cluster, request.content, force=request.path == FORCE_PATH)
     except ArchiveError:
-        words = "read snapshot file: failed to read or write snapshot data: unexpected EOF"
-        return refuse(500, failed.format(words))
+        message = "read snapshot file: failed to read or write snapshot data: unexpected EOF"
+        return refuse(500, error_template.format(message))
     except archive.ForeignError:
-        words = "could not verify hash file, possibly the snapshot is using a different set of unseal keys"
-        return refuse(400, f"{words}; use the snapshot-force API to bypass this check")
+        message = "could not verify hash file, possibly the snapshot is using a different set of unseal keys"
+        return refuse(400, f"{message}; use the snapshot-force API to bypass this check")
     if not cluster.apply_seconds:
-        archive.put_back(cluster, restored)
+        archive.put_back(cluster, snapshot)
         return Response(204)
     cluster.settled.clear()
-    threading.Thread(target=_apply, args=(cluster, restored), daemon=True).start()
+    threading.Thread(target=_apply, args=(cluster, snapshot), daemon=True).start()
     return Response(204)
 
 
@@ -129,12 +127,12 @@ def _apply(cluster: DevelopmentCluster, restored: archive.ReadSnapshot) -> None:
 
 
 def answer(cluster: DevelopmentCluster, node: DevelopmentNode, request: Request) -> Response:
-    """Answer a request that came to this node."""
+    """Handle a request to this node. A standby redirects all but the public routes to the leader."""
     if cluster.active is node:
-        cluster.settled.wait()  # the leader answers nothing at all while it applies a snapshot
-    everywhere = _EVERYWHERE.get((_verb(request), request.path))
-    if everywhere is not None:
-        return everywhere(cluster, node, request)
+        cluster.settled.wait()  # the leader does not respond while it applies a snapshot
+    public_route = _EVERYWHERE.get((_verb(request), request.path))
+    if public_route is not None:
+        return public_route(cluster, node, request)
     if not cluster.initialised or node.sealed:
         return refuse(503, "Vault is sealed")
     if cluster.active is None:
@@ -151,14 +149,14 @@ def _verb(request: Request) -> str:
 def _as_leader(cluster: DevelopmentCluster, node: DevelopmentNode, request: Request) -> Response:
     parts = request.path.split("/")
     if parts[0] == "auth" and "login" in parts[2:4]:
-        status, auth, words = log_in(cluster, parts[1], parts[3:], request.json())
-        return Response(status, envelope(auth=auth)) if auth else refuse(status, words)
+        status, auth, message = log_in(cluster, parts[1], parts[3:], request.json())
+        return Response(status, envelope(auth=auth)) if auth else refuse(status, message)
     if request.path == "sys/wrapping/lookup":
         return _lookup_marker(cluster, request)
-    given = cluster.capabilities(request.token, request.path)
-    if given is None:
+    capabilities = cluster.capabilities(request.token, request.path)
+    if capabilities is None:
         return refuse(403, "permission denied")
-    if "root" not in given and not given & _NEEDED.get(request.method, set()):
+    if "root" not in capabilities and not capabilities & _NEEDED.get(request.method, set()):
         return refuse(403, NOT_ALLOWED)
     if request.path.startswith("secret/data/"):
         return _secret(cluster, request)
@@ -166,18 +164,25 @@ def _as_leader(cluster: DevelopmentCluster, node: DevelopmentNode, request: Requ
     return route(cluster, node, request) if route else refuse(404, f"no handler for route {request.path!r}")
 
 
-# --- what every node answers, to everybody -----------------------------------------------------
+# --- public routes: every node, no token -------------------------------------------------------
 
 
 def _health(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
-    active = cluster.active is node
-    serving = cluster.initialised and not node.sealed
-    status = 501 if not cluster.initialised else 503 if node.sealed else 200 if active else 429
-    mode = "disabled" if serving else "unknown"
+    is_active = cluster.active is node
+    is_serving = cluster.initialised and not node.sealed
+    if not cluster.initialised:
+        status = 501
+    elif node.sealed:
+        status = 503
+    elif is_active:
+        status = 200
+    else:
+        status = 429
+    mode = "disabled" if is_serving else "unknown"
     body: Body = {
         "initialized": cluster.initialised,
-        "sealed": not serving,
-        "standby": not active,
+        "sealed": not is_serving,
+        "standby": not is_active,
         "performance_standby": False,
         "replication_performance_mode": mode,
         "replication_dr_mode": mode,
@@ -206,7 +211,7 @@ def _seal_status(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request)
 
 
 def _identity(cluster: DevelopmentCluster, node: DevelopmentNode) -> Body:
-    """The facts that a sealed node does not report."""
+    """Return the cluster's name and id, which a sealed node does not report."""
     if node.sealed or not cluster.initialised:
         return {}
     return {"cluster_name": cluster.name, "cluster_id": cluster.id}
@@ -236,7 +241,7 @@ def _leader(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> R
     return Response(200, body)
 
 
-# --- what the leader answers to those who may --------------------------------------------------
+# --- leader routes -----------------------------------------------------------------------------
 
 
 def _seal(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
@@ -256,9 +261,11 @@ def _revoke_self(cluster: DevelopmentCluster, _node: DevelopmentNode, request: R
 
 def _capabilities_self(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
     paths = request.json().get("paths")
-    asked = [str(path) for path in paths] if isinstance(paths, list) else []
-    found: Body = {path: sorted(cluster.capabilities(request.token, path) or {"deny"}) for path in asked}
-    return Response(200, found | envelope(found))
+    requested = [str(path) for path in paths] if isinstance(paths, list) else []
+    capabilities: Body = {
+        path: sorted(cluster.capabilities(request.token, path) or {"deny"}) for path in requested
+    }
+    return Response(200, capabilities | envelope(capabilities))
 
 
 def _wrap(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request) -> Response:
@@ -268,14 +275,14 @@ def _wrap(cluster: DevelopmentCluster, _node: DevelopmentNode, request: Request)
     marker = f"s.{secrets.token_hex(12)}"
     with cluster.lock:
         cluster.markers.add(marker)
-    wrapped: Body = {
+    wrap_info: Body = {
         "token": marker,
         "accessor": secrets.token_urlsafe(18),
         "ttl": int(seconds),
         "creation_time": now(),
         "creation_path": request.path,
     }
-    return Response(200, envelope() | {"request_id": "", "wrap_info": wrapped})
+    return Response(200, envelope() | {"request_id": "", "wrap_info": wrap_info})
 
 
 def _lookup_marker(cluster: DevelopmentCluster, request: Request) -> Response:
@@ -287,35 +294,35 @@ def _lookup_marker(cluster: DevelopmentCluster, request: Request) -> Response:
 def _configuration(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
     servers = [
         {
-            "node_id": each.name,
-            "address": archive.raft_address(each.address),
-            "leader": each is node,
+            "node_id": member.name,
+            "address": archive.raft_address(member.address),
+            "leader": member is node,
             "protocol_version": "3",
             "voter": True,
         }
-        for each in cluster.nodes
+        for member in cluster.nodes
     ]
     return Response(200, envelope({"config": {"servers": servers, "index": 0}}))
 
 
 def _autopilot(cluster: DevelopmentCluster, node: DevelopmentNode, _: Request) -> Response:
-    healthy = [each for each in cluster.nodes if each.running and not each.sealed]
+    healthy = [member for member in cluster.nodes if member.running and not member.sealed]
     servers = {
-        each.name: {
-            "id": each.name,
-            "name": each.name,
-            "address": archive.raft_address(each.address),
-            "node_status": "alive" if each.running else "left",
+        member.name: {
+            "id": member.name,
+            "name": member.name,
+            "address": archive.raft_address(member.address),
+            "node_status": "alive" if member.running else "left",
             "last_contact": "0s",
             "last_term": cluster.term,
             "last_index": cluster.index,
-            "healthy": each in healthy,
+            "healthy": member in healthy,
             "stable_since": cluster.active_since,
-            "status": "leader" if each is node else "voter",
+            "status": "leader" if member is node else "voter",
             "version": VERSION,
             "node_type": "voter",
         }
-        for each in cluster.nodes
+        for member in cluster.nodes
     }
     state = {
         "failure_tolerance": max(0, len(healthy) - (len(servers) // 2 + 1)),
@@ -355,6 +362,7 @@ def _lookup_self(cluster: DevelopmentCluster, _node: DevelopmentNode, request: R
 
 
 def _secret(cluster: DevelopmentCluster, request: Request) -> Response:
+    """Read or write a KV 2 secret."""
     path = request.path.removeprefix("secret/data/")
     if request.method == "GET":
         secret = cluster.secrets.get(path)
@@ -372,8 +380,8 @@ def _secret(cluster: DevelopmentCluster, request: Request) -> Response:
         "destroyed": False,
         "version": secret.version,
     }
-    found = {"data": secret.data, "metadata": metadata} if request.method == "GET" else metadata
-    return Response(200, envelope(found))
+    payload = {"data": secret.data, "metadata": metadata} if request.method == "GET" else metadata
+    return Response(200, envelope(payload))
 
 
 _Route = Callable[[DevelopmentCluster, DevelopmentNode, Request], Response]

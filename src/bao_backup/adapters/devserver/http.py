@@ -21,11 +21,11 @@ class Request:
     path: str
     token: str
     content: IO[bytes]
-    #: How long a response-wrapping token is to live: "7200s".
+    #: The requested TTL of a response-wrapping token, such as "7200s".
     wrap_ttl: str = ""
 
     def json(self) -> Body:
-        """The body as a JSON object. Empty if it is not one."""
+        """Parse the body as a JSON object. Returns an empty one if that fails."""
         try:
             return msgspec.json.decode(self.content.read(_JSON_LIMIT), type=Body)
         except msgspec.DecodeError:
@@ -34,7 +34,7 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class Response:
-    """A JSON body, or nothing, or a stream of bytes."""
+    """A response with a JSON body, a stream of bytes, or no content."""
 
     status: int
     body: Body | None = None
@@ -43,12 +43,12 @@ class Response:
 
 
 def refuse(status: int, *words: str) -> Response:
-    """An error in the format of the API."""
+    """Build an error response in the API's format."""
     return Response(status, {"errors": list(words)})
 
 
 def envelope(data: object = None, auth: object = None) -> Body:
-    """The format of most successful responses."""
+    """Wrap `data` or `auth` in the envelope that most successful responses have."""
     return {
         "request_id": str(uuid.uuid4()),
         "lease_id": "",

@@ -1,6 +1,6 @@
-"""One node of a development cluster, which listens on loopback over HTTP or HTTPS.
+"""The HTTP or HTTPS server of one development node, which listens on loopback.
 
-Runs a development server until it is stopped, and prints how to log in.
+`serve_development` runs a single node until it is stopped, and prints how to log in.
 """
 
 from __future__ import annotations
@@ -62,11 +62,11 @@ class DevelopmentServer:
 
     @property
     def address(self) -> str:
-        """Its URL."""
+        """The server's URL."""
         return f"{'https' if self._context else 'http'}://{LOOPBACK}:{self._port}"
 
     def start(self) -> None:
-        """Listen, and take part in the cluster."""
+        """Start listening, and join the cluster."""
         self._listener = _Listener(self.cluster, self.node, self._port, self._context, self)
         self._port = self._listener.server_address[1]
         self.cluster.start(self.node, self.address)
@@ -104,11 +104,14 @@ class _Listener(ThreadingHTTPServer):
         server: DevelopmentServer,
     ) -> None:
         super().__init__((LOOPBACK, port), _Handler)
-        self.cluster, self.node, self.context, self.server = cluster, node, context, server
+        self.cluster = cluster
+        self.node = node
+        self.context = context
+        self.server = server
         self._open: set[socket.socket] = set()
         self._guard = threading.Lock()
 
-    # Ours are always plain sockets: this is no datagram server.
+    # `request` is always a socket, since this is not a datagram server.
     def finish_request(self, request: object, client_address: object) -> None:
         """Serve a connection in its own thread, since a TLS handshake may be slow."""
         connection = cast("socket.socket", request)
@@ -153,14 +156,15 @@ class _Handler(BaseHTTPRequestHandler):
         with tempfile.SpooledTemporaryFile(_IN_MEMORY) as content:
             self._receive(content)
             path = self.path.partition("?")[0].removeprefix("/v1/")
-            token, wrap_ttl = self.headers.get("X-Vault-Token", ""), self.headers.get("X-Vault-Wrap-TTL", "")
+            token = self.headers.get("X-Vault-Token", "")
+            wrap_ttl = self.headers.get("X-Vault-Wrap-TTL", "")
             request = Request(self.command, path, token, content, wrap_ttl)
             term = self.server.cluster.term
-            given = answer(self.server.cluster, self.server.node, request)
-            if given.stream is None:
-                self._send(given)
+            response = answer(self.server.cluster, self.server.node, request)
+            if response.stream is None:
+                self._send(response)
             else:
-                self._stream(given.stream, term)
+                self._stream(response.stream, term)
 
     def _receive(self, content: IO[bytes]) -> None:
         if self.headers.get("Transfer-Encoding", "").lower() == "chunked":
@@ -169,14 +173,14 @@ class _Handler(BaseHTTPRequestHandler):
                 self.rfile.readline()
             self.rfile.readline()
         else:
-            left = int(self.headers.get("Content-Length") or 0)
-            while left and (part := self.rfile.read(min(left, _IN_MEMORY))):
+            remaining = int(self.headers.get("Content-Length") or 0)
+            while remaining and (part := self.rfile.read(min(remaining, _IN_MEMORY))):
                 content.write(part)
-                left -= len(part)
+                remaining -= len(part)
         content.seek(0)
 
     def send_response(self, code: int, message: str | None = None) -> None:
-        """Like OpenBao, without the header `Server`: that is the sign of a proxy."""
+        """Start a response without a `Server` header, like OpenBao: that header would indicate a proxy."""
         self.send_response_only(code, message)
         self.send_header("Date", self.date_time_string())
 
@@ -204,23 +208,24 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header(name, value)
         self.end_headers()
         self.close_connection = True
-        begun, sent = time.monotonic(), 0
+        started = time.monotonic()
+        sent = 0
         for piece in _cut(archive):
             if not self.server.cluster.leads(self.server.node, term):
                 return
             self.wfile.write(b"%x\r\n%b\r\n" % (len(piece), piece))
             sent += len(piece)
-            self._limit_rate(begun, sent, term)
+            self._limit_rate(started, sent, term)
         self.wfile.write(b"0\r\n\r\n")
 
     def _limit_rate(self, begun: float, sent: int, term: int) -> None:
         """Wait until this many bytes may be sent, the node stops leading, or the rate changes."""
         owner = self.server.server
         while owner.rate and self.server.cluster.leads(self.server.node, term):
-            ahead = begun + sent / owner.rate - time.monotonic()
-            if ahead <= 0:
+            delay = begun + sent / owner.rate - time.monotonic()
+            if delay <= 0:
                 return
-            time.sleep(min(ahead, 0.02))
+            time.sleep(min(delay, 0.02))
 
 
 def _cut(archive: Iterator[bytes]) -> Iterator[bytes]:
@@ -243,7 +248,7 @@ def serve_development(
 
     Args:
         say: prints a line.
-        stop: ends it.
+        stop: stops the server.
         port: 0 for a free one.
         padding: bytes that make snapshots larger.
         rate: the speed of snapshots, in bytes per second; 0: no limit.
@@ -260,7 +265,7 @@ def serve_development(
 
 
 def how_to_log_in(server: DevelopmentServer) -> list[str]:
-    """Lines for a person: the address, and each way to log in. The accounts are lost when the server ends."""
+    """Return lines that show the server's address and credentials, which last until it stops."""
     cluster = server.cluster
     user, password = next(iter(cluster.logins.users.items()))
     role_id, secret_id = next(iter(cluster.logins.app_roles.items()))

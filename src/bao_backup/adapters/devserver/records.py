@@ -1,9 +1,7 @@
-"""The records in a snapshot of the development cluster, under the same names as in a real state.
+"""The development cluster's data, and its encoding as snapshot records with realistic storage paths.
 
-An imitation of the barrier: values have the format of a real one, and its key opens them.
-
-The form is that of OpenBao 2.4.4: four bytes of key term, one of version, twelve of nonce, the
-text, sixteen of tag. It makes values unreadable for people. It does not protect them from attackers.
+`Barrier` imitates the value format of OpenBao 2.4.4: four bytes of key term, one of version, twelve of nonce,
+the ciphertext, and sixteen of tag. It only obfuscates values, and does not protect them from attackers.
 """
 
 from __future__ import annotations
@@ -25,7 +23,9 @@ _TOKENS = "sys/token/development"
 #: path -> capabilities; a path that ends in "*" is a prefix.
 Policy = dict[str, tuple[str, ...]]
 
-TERM_SIZE, NONCE_SIZE, TAG_SIZE = 4, 12, 16
+TERM_SIZE = 4
+NONCE_SIZE = 12
+TAG_SIZE = 16
 HEAD_SIZE = TERM_SIZE + 1 + NONCE_SIZE
 VERSION = b"\x02"
 
@@ -55,7 +55,7 @@ class Logins:
 class Content:
     """The data that a snapshot contains, and that a restore replaces."""
 
-    #: Its id and name.
+    #: The cluster's id and name.
     id: str
     name: str
     root_token: str
@@ -66,9 +66,12 @@ class Content:
     secrets: dict[str, Secret]
 
     def records(self, barrier: Barrier, version: str) -> dict[bytes, bytes]:
-        """The records, sorted by key. They are encrypted, except those that a real server stores in clear."""
+        """Encode the data as records, sorted by key.
+
+        Only those that are plain on a real server stay plain.
+        """
         seal = {"type": "shamir", "secret_shares": 1, "secret_threshold": 1, "pgp_keys": None, "nonce": ""}
-        hidden: dict[str, object] = {
+        to_encrypt: dict[str, object] = {
             "core/keyring": {"term": barrier.term},
             "core/mounts": ["secret/", "sys/", "cubbyhole/"],
             "core/cluster/local/info": {"name": self.name, "id": self.id},
@@ -80,9 +83,9 @@ class Content:
         }
         for token, policies in self.tokens.items():
             name = uuid.uuid5(_SPACE, token).hex
-            hidden[f"sys/token/id/h{name}"] = {"policies": policies}
-            hidden[f"sys/expire/id/auth/token/create/h{name}"] = {"ttl": 0}
-        sealed = {key: barrier.seal(msgspec.json.encode(value)) for key, value in hidden.items()}
+            to_encrypt[f"sys/token/id/h{name}"] = {"policies": policies}
+            to_encrypt[f"sys/expire/id/auth/token/create/h{name}"] = {"ttl": 0}
+        sealed = {key: barrier.seal(msgspec.json.encode(value)) for key, value in to_encrypt.items()}
         sealed["core/seal-config"] = msgspec.json.encode(seal)
         # Under the unseal key on a real server; here it only has to change with that key.
         sealed["core/hsm/barrier-unseal-keys"] = b"\x0a" + barrier.seal(b"unseal keys")
@@ -104,7 +107,7 @@ def open_records(barrier: Barrier, records: dict[bytes, bytes]) -> Content:
 
 
 class BarrierError(Exception):
-    """Another key sealed this, or nothing did."""
+    """The value was sealed with another key, or is not sealed."""
 
 
 class Barrier:
@@ -115,19 +118,20 @@ class Barrier:
         self.term = term
 
     def seal(self, plain: bytes) -> bytes:
-        """Hide a value."""
+        """Encrypt a value."""
         nonce = self._digest(plain, NONCE_SIZE)
-        text = self._mix(nonce, plain)
-        head = self.term.to_bytes(TERM_SIZE, "big") + VERSION + nonce
-        return head + text + self._digest(nonce + text, TAG_SIZE)
+        ciphertext = self._mix(nonce, plain)
+        header = self.term.to_bytes(TERM_SIZE, "big") + VERSION + nonce
+        return header + ciphertext + self._digest(nonce + ciphertext, TAG_SIZE)
 
     def open(self, sealed: bytes) -> bytes:
-        """Show a value again. Raises BarrierError."""
+        """Decrypt a value. Raises BarrierError."""
         nonce = sealed[TERM_SIZE + 1 : HEAD_SIZE]
-        text, tag = sealed[HEAD_SIZE:-TAG_SIZE], sealed[-TAG_SIZE:]
-        if len(sealed) < HEAD_SIZE + TAG_SIZE or self._digest(nonce + text, TAG_SIZE) != tag:
+        ciphertext = sealed[HEAD_SIZE:-TAG_SIZE]
+        tag = sealed[-TAG_SIZE:]
+        if len(sealed) < HEAD_SIZE + TAG_SIZE or self._digest(nonce + ciphertext, TAG_SIZE) != tag:
             raise BarrierError("the data was sealed with another key, or is not sealed")
-        return self._mix(nonce, text)
+        return self._mix(nonce, ciphertext)
 
     def _digest(self, content: bytes, size: int) -> bytes:
         return hashlib.blake2b(content, key=self._key, digest_size=size).digest()

@@ -61,7 +61,8 @@ class DevelopmentCluster:
         self.level = level
         self.term = 1
         self.index = 20
-        self.name, self.id = f"development-{secrets.token_hex(4)}", str(uuid.uuid4())
+        self.name = f"development-{secrets.token_hex(4)}"
+        self.id = str(uuid.uuid4())
         self.unseal_key = base64.b64encode(secrets.token_bytes(32)).decode()
         self.barrier = Barrier(base64.b64decode(self.unseal_key))
         self.policies: dict[str, Policy] = {
@@ -93,12 +94,14 @@ class DevelopmentCluster:
         #: A state that was restored by force. Only the unseal key from the time of its snapshot opens it.
         self.locked: dict[bytes, bytes] = {}
 
-    # --- who leads -----------------------------------------------------------------------------
+    # --- leadership ----------------------------------------------------------------------------
 
     def start(self, node: DevelopmentNode, address: str) -> None:
         """Start a node. It is unsealed, as with an automatic seal."""
         with self.lock:
-            node.address, node.running, node.sealed = address, True, not self.initialised
+            node.address = address
+            node.running = True
+            node.sealed = not self.initialised
             self._elect()
 
     def stop(self, node: DevelopmentNode) -> None:
@@ -114,7 +117,7 @@ class DevelopmentCluster:
             self._elect()
 
     def unseal(self, node: DevelopmentNode, key: str) -> bool:
-        """Unseal a node; False when it is the wrong key."""
+        """Unseal a node. Returns False for a wrong key."""
         with self.lock:
             if self.locked:
                 return self._unlock(node, key)
@@ -131,7 +134,9 @@ class DevelopmentCluster:
             content = open_records(barrier, self.locked)
         except (BarrierError, ValueError):
             return False
-        self.unseal_key, self.barrier, self.locked = key, barrier, {}
+        self.unseal_key = key
+        self.barrier = barrier
+        self.locked = {}
         self.replace(content)
         return self.unseal(node, key)
 
@@ -143,18 +148,19 @@ class DevelopmentCluster:
     def step_down(self) -> None:
         """Give the leadership to another node. A single node keeps it."""
         with self.lock:
-            before, self.active = self.active, None
-            self._elect(last=before)
+            previous = self.active
+            self.active = None
+            self._elect(last=previous)
 
     def _elect(self, last: DevelopmentNode | None = None) -> None:
         """Choose a leader if a majority of nodes is unsealed, as in Raft. A valid leader keeps the role."""
-        able = [node for node in self.nodes if self._may_lead(node)]
-        if 2 * len(able) <= len(self.nodes):
-            able = []
-        if self.active in able:
+        candidates = [node for node in self.nodes if self._may_lead(node)]
+        if 2 * len(candidates) <= len(self.nodes):
+            candidates = []
+        if self.active in candidates:
             return
-        others = [node for node in able if node is not last]
-        self.active = next(iter(others or able), None)
+        others = [node for node in candidates if node is not last]
+        self.active = next(iter(others or candidates), None)
         self.term += 1
         self.active_since = now()
 
@@ -170,7 +176,7 @@ class DevelopmentCluster:
     # --- tokens --------------------------------------------------------------------------------
 
     def grant(self, policies: tuple[str, ...]) -> str:
-        """A new token with these policies."""
+        """Issue a token with these policies."""
         token = f"s.{secrets.token_urlsafe(18).replace('-', 'a').replace('_', 'b')}"
         with self.lock:
             self.tokens[token] = policies
@@ -182,19 +188,18 @@ class DevelopmentCluster:
             self.tokens.pop(token, None)
 
     def capabilities(self, token: str, path: str) -> set[str] | None:
-        """The rights of a token at a path. None for an unknown token."""
+        """Return the capabilities of a token on a path, or None for an unknown token."""
         policies = self.tokens.get(token)
         if policies is None:
             return None
         if ROOT in policies:
             return {"root"}
         rules = [rule for name in policies for rule in self.policies.get(name, {}).items()]
-        return {
-            each
-            for pattern, given in rules
-            for each in given
-            if pattern == path or (pattern.endswith("*") and path.startswith(pattern[:-1]))
-        }
+        granted: set[str] = set()
+        for pattern, capabilities in rules:
+            if pattern == path or (pattern.endswith("*") and path.startswith(pattern[:-1])):
+                granted.update(capabilities)
+        return granted
 
     # --- snapshots -----------------------------------------------------------------------------
 
@@ -214,12 +219,12 @@ class DevelopmentCluster:
     def replace(self, content: Content) -> None:
         """Replace all data by this content."""
         with self.lock:
-            for each in fields(Content):
-                setattr(self, each.name, getattr(content, each.name))
+            for content_field in fields(Content):
+                setattr(self, content_field.name, getattr(content, content_field.name))
             self.markers.clear()
 
     def take_foreign(self, records: dict[bytes, bytes]) -> None:
-        """Take over a state with another unseal key. All nodes are sealed until somebody gives that key."""
+        """Load records that another unseal key sealed. All nodes stay sealed until that key is provided."""
         with self.lock:
             self.locked = records
             for node in self.nodes:
@@ -231,11 +236,11 @@ class DevelopmentCluster:
         """Write a secret."""
         with self.lock:
             self.index += 1
-            before = self.secrets.get(path)
-            self.secrets[path] = Secret(data, before.version + 1 if before else 1, now())
+            previous = self.secrets.get(path)
+            self.secrets[path] = Secret(data, previous.version + 1 if previous else 1, now())
             return self.secrets[path]
 
 
 def now() -> str:
-    """The time as the server writes it."""
+    """Return the current time in the server's format."""
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

@@ -1,7 +1,7 @@
 """The first program in the new network namespace: confines itself to a folder, and executes the server.
 
-`keeper` runs it by `unshare --user --map-root-user --net`, with the folder and the server's program.
-Without them, it only tries the calls.
+`supervisor` runs it under `unshare --user --map-root-user --net`, with the folder and the server's program as
+arguments. Without arguments, it only tests whether the system calls are permitted.
 """
 
 from __future__ import annotations
@@ -15,11 +15,14 @@ import struct
 import sys
 
 #: linux/sockios.h and linux/if.h.
-_SIOCSIFFLAGS, _IFF_UP, _IFF_RUNNING = 0x8914, 0x1, 0x40
+_SIOCSIFFLAGS = 0x8914
+_IFF_UP = 0x1
+_IFF_RUNNING = 0x40
 #: linux/prctl.h.
 _PR_SET_PDEATHSIG = 1
 #: Inside the folder.
-CONFIGURATION, LIBRARIES = "server.json", "libraries"
+CONFIGURATION = "server.json"
+LIBRARIES = "libraries"
 #: One node needs no autopilot, and with it Vault can hang in a restore:
 #: docs/decisions/0011-how-a-restore-ends.md.
 _VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true", "LD_LIBRARY_PATH": f"/{LIBRARIES}"}
@@ -27,7 +30,7 @@ _VARIABLES = {"HOME": "/", "VAULT_RAFT_AUTOPILOT_DISABLE": "true", "LD_LIBRARY_P
 
 def main(folder: str, program: str) -> None:
     """Replace this process by the server, with `folder` as its root directory."""
-    # The keeper may be killed, too.
+    # Die with the supervisor, which may itself be killed.
     ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
     _start_loopback()
     # Opened before the root changes, and run by its descriptor: only its libraries are in the folder.
@@ -41,7 +44,7 @@ def main(folder: str, program: str) -> None:
 
 
 def _start_loopback() -> None:
-    """Raft talks to itself on the loopback interface, which is down in a new namespace."""
+    """Bring up the loopback interface, which is down in a new namespace. Raft talks to itself on it."""
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as any_socket:
         request = struct.pack("16sH14x", b"lo", _IFF_UP | _IFF_RUNNING)
         fcntl.ioctl(any_socket, _SIOCSIFFLAGS, request)

@@ -1,6 +1,7 @@
-"""The port `IsolatedServer`: a real server in a network namespace of its own, behind a Unix socket.
+"""Implements `IsolatedServer`: a real server in its own network namespace, behind a Unix socket.
 
-Tells from its process and its log whether a drill's server has given up, and why.
+`NamespacedServer` controls the process. `ServerMonitor` detects from its exit status and its log whether the
+server has failed, and why.
 """
 
 from __future__ import annotations
@@ -30,20 +31,20 @@ from bao_backup.core.errors.drill import DrillInconclusiveError, NotIsolatedErro
 from bao_backup.ports.drill import ServerTrouble
 
 _PREFIX = "bao-backup-drill-"
-#: A server listens within a second; a machine may be very busy.
+#: In seconds. A server normally listens within one, but the machine may be very busy.
 _START_SECONDS = 60.0
 _TRIAL_SECONDS = 20
-#: The environment variables that the keeper inherits. None of them holds a credential.
+#: The environment variables that the supervisor inherits. None of them holds a credential.
 _VARIABLES = ("PATH", "PYTHONPATH", "LD_LIBRARY_PATH", "LANG", "TMPDIR")
 #: The path of a socket has at most 107 bytes, and clients parse it as a part of a URL.
 _FIT_FOR_CLIENTS = re.compile(r"[-\w./]{1,107}", re.ASCII)
 
-#: How the kernel and Go's runtime name the limits of a machine.
+#: The messages of the kernel and Go's runtime for exhausted resources and I/O errors.
 _LIMIT = re.compile(
     r"no space left on device|disk quota exceeded|file too large|input/output error|too many open files"
     r"|out of memory|cannot allocate memory|failed to create new OS thread"
 )
-#: A server that cannot become active tries again for ever, and only its log says so.
+#: A server that cannot become active retries forever, and only its log shows that.
 _GAVE_UP = re.compile(r'\[ERROR\] core: (post-unseal setup failed): error="?(.*?)"?$')
 _PASSING = re.compile(r"context canceled|deadline exceeded|leadership lost|timed out")
 _CRASH = re.compile(r"(panic|fatal error): ")
@@ -52,21 +53,23 @@ _LOG_END = 8 << 10
 
 
 def try_isolation() -> None:
-    """Make the calls that isolate a drill's server, without a server. Raises NotIsolatedError."""
+    """Test whether this system permits the isolation, without starting a server. Raises NotIsolatedError."""
     doing = "isolate the drill server"
     _require_unshare(doing)
     command = (*supervisor.UNSHARE, sys.executable, "-I", confined.__file__)
     try:
-        done = subprocess.run(  # noqa: S603 - no shell
+        result = subprocess.run(  # noqa: S603 - no shell
             command, stdin=subprocess.DEVNULL, capture_output=True, timeout=_TRIAL_SECONDS, check=False
         )
     except subprocess.TimeoutExpired as error:
         raise NotIsolatedError(doing, f"unshare did not finish within {_TRIAL_SECONDS} s") from error
     except OSError as error:
         raise NotIsolatedError(doing, f"unshare failed to start: {error.strerror}") from error
-    if done.returncode:
-        said = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        raise NotIsolatedError(doing, said or f"a system call was refused (exit code {done.returncode})")
+    if result.returncode:
+        last_line = result.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        raise NotIsolatedError(
+            doing, last_line or f"a system call was refused (exit code {result.returncode})"
+        )
 
 
 def _require_unshare(doing: str) -> None:
@@ -79,9 +82,9 @@ class NamespacedServer:
     """A server that only this machine's user reaches, through `address`."""
 
     def __init__(self, program: ServerProgram, parent: Path | None = None) -> None:
-        """Make a folder for the server, below `parent` or the system's folder for temporary files.
+        """Create the server's folder, in `parent` or the temporary folder, and start its supervisor.
 
-        Raises NotIsolatedError if this system has no command to make namespaces.
+        Raises NotIsolatedError if the `unshare` command is missing.
         """
         _require_unshare("start a server for the drill")
         executable = find_executable(program.path)
@@ -96,7 +99,7 @@ class NamespacedServer:
         self._open_folder = ExitStack()
         self._open_folder.callback(os.close, descriptor)
         (self.folder / CONFIGURATION).write_bytes(msgspec.json.encode(_configuration()))
-        # The server's data, and its place for a snapshot that it is about to load.
+        # For the server's data, and for a snapshot that it is about to load.
         for name in ("data", "tmp"):
             (self.folder / name).mkdir()
         self._keeper = subprocess.Popen(  # noqa: S603 - our own program
@@ -127,9 +130,9 @@ class NamespacedServer:
         return f"unix://{path}"
 
     def write_client_config(self) -> Path:
-        """Write a file for `bao` and `vault`, in place of ~/.bao and ~/.vault.
+        """Write a configuration file that replaces ~/.bao and ~/.vault, and return its path.
 
-        Its token helper keeps nothing. Without one, `bao login` would overwrite the user's ~/.vault-token.
+        Its token helper stores nothing. Without one, `bao login` would overwrite the user's ~/.vault-token.
         """
         file = self.folder.absolute() / "client.hcl"
         file.write_text(f'token_helper = "{shutil.which("true", path=os.defpath) or "/bin/true"}"\n')
@@ -140,19 +143,21 @@ class NamespacedServer:
         assert self._keeper.stdin is not None  # noqa: S101 - both are pipes
         assert self._keeper.stdout is not None  # noqa: S101
         self._watch = None
-        with suppress(BrokenPipeError):  # then there is no answer
+        with suppress(BrokenPipeError):  # detected below, by the empty response
             os.write(self._keeper.stdin.fileno(), b"start\n")
-        answer = self._keeper.stdout.readline().split()
-        if not answer:
+        response = self._keeper.stdout.readline().split()
+        if not response:
             raise DrillInconclusiveError(doing, "the server's supervisor process has exited")
-        self._watch = ServerWatch(int(answer[0]), self.folder / supervisor.LOG, int(answer[1]))
+        pid = int(response[0])
+        log_offset = int(response[1])
+        self._watch = ServerWatch(pid, self.folder / supervisor.LOG, log_offset)
         with self._connect(doing) as stream:
             prove_isolation(stream)
 
     def stop(self) -> None:
-        if (watch := self._watch) is not None:
+        if (monitor := self._watch) is not None:
             with suppress(ProcessLookupError):
-                os.kill(watch.pid, signal.SIGKILL)
+                os.kill(monitor.pid, signal.SIGKILL)
 
     def trouble(self, *, failed: bool) -> ServerTrouble | None:
         try:
@@ -177,22 +182,22 @@ class NamespacedServer:
         self._open_folder.close()
 
     def _connect(self, doing: str) -> socket.socket:
-        """A connection to the server's socket, as soon as it listens."""
-        until = time.monotonic() + _START_SECONDS
+        """Wait until the server listens, and return a connection to its socket."""
+        deadline = time.monotonic() + _START_SECONDS
         while True:
             stream = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
             try:
                 stream.connect(self._socket)
             except (FileNotFoundError, ConnectionRefusedError) as error:
                 stream.close()
-                if trouble := self.trouble(failed=False):
-                    last = self.read_log().rstrip().rpartition("\n")[2]
-                    if last.startswith("unshare"):
+                if problem := self.trouble(failed=False):
+                    last_line = self.read_log().rstrip().rpartition("\n")[2]
+                    if last_line.startswith("unshare"):
                         raise NotIsolatedError(
-                            doing, f"this system does not allow the isolation ({last})"
+                            doing, f"this system does not allow the isolation ({last_line})"
                         ) from error
-                    raise DrillInconclusiveError(doing, trouble.why) from error
-                if time.monotonic() > until:
+                    raise DrillInconclusiveError(doing, problem.why) from error
+                if time.monotonic() > deadline:
                     why = f"the server is not listening after {_START_SECONDS:g} s"
                     raise DrillInconclusiveError(doing, why) from error
                 time.sleep(0.05)
@@ -201,14 +206,14 @@ class NamespacedServer:
 
 
 def _configuration() -> dict[str, Any]:
-    """The server's configuration. It is read inside the folder, which is the server's root directory."""
-    long = {"http_read_timeout": "24h", "http_idle_timeout": "24h", "max_request_duration": "24h"}
-    # With the unseal key alone, the drill makes itself a root token.
-    without_token = {"disable_unauthed_generate_root_endpoints": False}
+    """Return the server's configuration. Its paths are inside the folder, which is the server's root."""
+    timeouts = {"http_read_timeout": "24h", "http_idle_timeout": "24h", "max_request_duration": "24h"}
+    # Lets the drill generate a root token with only the unseal key.
+    generate_root = {"disable_unauthed_generate_root_endpoints": False}
     return {
         "storage": {"raft": {"path": "/data", "node_id": "drill", "performance_multiplier": "1"}},
         "listener": [
-            {"unix": {"address": f"/{supervisor.SOCKET}", "tls_disable": True, **long, **without_token}},
+            {"unix": {"address": f"/{supervisor.SOCKET}", "tls_disable": True, **timeouts, **generate_root}},
             # Without a TCP listener a server has no address for its cluster.
             {"tcp": {"address": "127.0.0.1:8200", "tls_disable": True}},
         ],
@@ -222,7 +227,7 @@ def _configuration() -> dict[str, Any]:
 
 
 class ServerWatch:
-    """Follows one run of the server, whose log begins at `offset`."""
+    """Monitors one run of the server, whose log begins at `offset`."""
 
     def __init__(self, pid: int, log: Path, offset: int) -> None:
         self.pid = pid
@@ -231,7 +236,10 @@ class ServerWatch:
         self._limit = self._gave_up = self._crash = self._last = ""
 
     def trouble(self, *, failed: bool) -> ServerTrouble | None:
-        """See the port. A server may survive a limit, so that only counts after something has `failed`."""
+        """Return what went wrong with the server, or None.
+
+        A server may survive a resource error, so that only counts once a request or the server has failed.
+        """
         status = _exit_status(self.pid)
         self._read_on()
         if self._limit and (failed or self._gave_up or status is not None):
@@ -244,37 +252,42 @@ class ServerWatch:
             name = signal.strsignal(os.WTERMSIG(status)) or "unknown"
             why = f"the server was killed by a signal ({name.lower()}); the machine may be out of memory"
             return ServerTrouble(why, of_machine=True)
-        # After SIGTERM a server ends in order, with the code 0.
+        # After SIGTERM a server exits cleanly, with the code 0.
         why = f"the server exited: {self._crash or self._last or 'no message'}"
         return ServerTrouble(why, of_machine=status == 0)
 
     def _read_on(self) -> None:
+        """Read the log lines added since the last call, and remember the errors in them."""
         with self._log.open("rb") as log:
             log.seek(self._offset)
             for raw in log:
-                self._offset += len(raw) if raw.endswith(b"\n") else 0
+                if raw.endswith(b"\n"):  # an incomplete line is read again next time
+                    self._offset += len(raw)
                 line = raw.decode("utf-8", "replace").strip()
                 self._last = line[:300] or self._last
-                if limit := _LIMIT.search(line):
-                    self._limit = limit[0]
-                elif (gave_up := _GAVE_UP.search(line)) and not _PASSING.search(line):
-                    self._gave_up = f"{gave_up[1]}: {gave_up[2][:300]}"
+                if resource_error := _LIMIT.search(line):
+                    self._limit = resource_error[0]
+                elif (setup_error := _GAVE_UP.search(line)) and not _PASSING.search(line):
+                    self._gave_up = f"{setup_error[1]}: {setup_error[2][:300]}"
                 elif _CRASH.match(line):
                     self._crash = self._crash or self._last
 
 
 def read_end(log: Path) -> str:
-    """The end of a log."""
+    """Return the last `_LOG_TAIL_BYTES` of a log."""
     with log.open("rb") as file:
         file.seek(max(0, file.seek(0, os.SEEK_END) - _LOG_END))
         return file.read().decode("utf-8", "replace")
 
 
 def _exit_status(pid: int) -> int | None:
-    """The status as from `waitpid`; None while the process runs. The keeper leaves it a zombie."""
+    """Return a process's exit status in the format of `waitpid`, or None while it runs.
+
+    The supervisor leaves an exited server as a zombie, so its status is still in /proc.
+    """
     try:
         # proc_pid_stat(5). The state follows the name, which is in brackets and may contain any character.
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     except (FileNotFoundError, ProcessLookupError):
-        return int(signal.SIGKILL)  # it went with its keeper
+        return int(signal.SIGKILL)  # it was killed along with its supervisor
     return int(fields[49]) if fields[0] == "Z" else None

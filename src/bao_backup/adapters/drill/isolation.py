@@ -1,6 +1,6 @@
-"""Proves from outside that the process behind a socket reaches nothing.
+"""Verifies from outside that the process behind a socket has no network access.
 
-It stands apart from the code that isolates the process, so that a reviewer can read the proof alone.
+This is separate from the code that isolates the process, so that it can be reviewed on its own.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _PROCESSES = Path("/proc")
 
 
 def prove_isolation(stream: socket.socket) -> None:
-    """Look at the process that listens at the other end of a Unix socket.
+    """Verify that the process at the other end of a Unix socket is isolated from the network.
 
     It must be in another network namespace than this process, and the only interface there must be the
     loopback. So it has no route to anywhere, whatever its data tells it to call. Raises NotIsolatedError.
@@ -24,12 +24,12 @@ def prove_isolation(stream: socket.socket) -> None:
     doing = "confirm that the drill server is isolated from the network"
     pid = str(peer_process(stream))
     try:
-        same = os.readlink(_PROCESSES / pid / "ns/net") == os.readlink(_PROCESSES / "self/ns/net")
+        shares_namespace = os.readlink(_PROCESSES / pid / "ns/net") == os.readlink(_PROCESSES / "self/ns/net")
         interfaces = _read_interfaces(_PROCESSES / pid / "net/dev")
     except OSError as error:
         why = f"the server's network namespace is unreadable: {(error.strerror or 'error').lower()}"
         raise NotIsolatedError(doing, why) from error
-    if same:
+    if shares_namespace:
         raise NotIsolatedError(doing, "the server shares the network namespace of this process")
     if interfaces != {"lo"}:
         others = ", ".join(sorted(interfaces - {"lo"})) or "no interface at all"
@@ -39,11 +39,11 @@ def prove_isolation(stream: socket.socket) -> None:
 
 
 def peer_process(stream: socket.socket) -> int:
-    """The id of the process at the other end of a Unix socket."""
+    """Return the id of the process at the other end of a Unix socket."""
     credentials = stream.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, struct.calcsize("3i"))
     return int(struct.unpack("3i", credentials)[0])
 
 
 def _read_interfaces(table: Path) -> set[str]:
-    """The names in /proc/PID/net/dev, which has two lines of headings."""
+    """Return the interface names in /proc/PID/net/dev, which has two header lines."""
     return {line.partition(":")[0].strip() for line in table.read_text().splitlines()[2:]}

@@ -30,27 +30,30 @@ def copy_libraries(program: Executable, root: Path) -> None:
         return
     files = {loader: loader}
     for name, path in _LISTED.findall(_list_libraries(loader, program)):
-        files[f"/{LIBRARIES}/{name}" if name and "/" not in name else name or path] = path
-    for inside, outside in files.items():
-        copy = root / os.path.normpath(f"/{inside}").lstrip("/")
+        if name and "/" not in name:
+            files[f"/{LIBRARIES}/{name}"] = path
+        else:
+            files[name or path] = path
+    for chroot_path, host_path in files.items():
+        copy = root / os.path.normpath(f"/{chroot_path}").lstrip("/")
         copy.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copyfile(outside, copy)
+        shutil.copyfile(host_path, copy)
         copy.chmod(0o500)
 
 
 def _read_loader(program: Path) -> str | None:
-    """The path of the program's dynamic loader. None for a static program."""
+    """Return the path of the program's dynamic loader, or None for a static program."""
     with program.open("rb") as file:
         header = file.read(64)
         if header[:5] not in _LAYOUTS:
             why = "the file is a wrapper, and the binary that it starts was not found"
             hint = "set --server-binary to the binary itself"
             raise DrillServerMissingError(f"isolate {program}", why, hint=hint)
-        table, entry = _LAYOUTS[header[:5]]
-        start, size, count = struct.unpack_from(table, header)
+        header_format, entry_format = _LAYOUTS[header[:5]]
+        start, size, count = struct.unpack_from(header_format, header)
         for number in range(count):
             file.seek(start + number * size)
-            kind, offset, length = struct.unpack_from(entry, file.read(size))
+            kind, offset, length = struct.unpack_from(entry_format, file.read(size))
             if kind == _PT_INTERP:
                 file.seek(offset)
                 return os.fsdecode(file.read(length).partition(b"\0")[0])
@@ -58,7 +61,7 @@ def _read_loader(program: Path) -> str | None:
 
 
 def _list_libraries(loader: str, program: Executable) -> str:
-    """Ask the loader, as `ldd` does. Those of glibc and musl both know the option."""
+    """Return the output of the loader's `--list`, like `ldd`. Both glibc and musl support the option."""
     try:
         return subprocess.run(  # noqa: S603 - no shell
             [loader, "--list", program.path],

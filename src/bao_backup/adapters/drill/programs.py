@@ -1,8 +1,7 @@
-"""Finds server programs on this machine, and asks each for its version.
+"""Finds the server programs on this machine, with their versions and their real executables.
 
-Finds the executable behind a command, which may be a launcher: a script, a shim or a multi-call program.
-
-The command is asked for the status of a server at a socket of ours. The process that connects is the program.
+A command may be a launcher: a script, a shim or a multi-call program. To find the executable behind it, its
+`status` command is pointed at a temporary socket: the process that connects is the real program.
 """
 
 from __future__ import annotations
@@ -15,7 +14,7 @@ import signal
 import socket
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -38,9 +37,9 @@ ANSWER_SECONDS = 60
 
 
 def _find_programs(on_broken: Callable[[str], None]) -> Iterator[ServerProgram]:
-    """Each program `bao` and `vault` on the PATH, in its order. A broken one is passed to `on_broken`."""
-    found = (shutil.which(name, path=folder) for folder in os.get_exec_path() for name in _NAMES)
-    for path in dict.fromkeys(filter(None, found)):
+    """Yield each `bao` and `vault` on the PATH, in order. A broken one is reported to `on_broken`."""
+    paths = (shutil.which(name, path=folder) for folder in os.get_exec_path() for name in _NAMES)
+    for path in dict.fromkeys(filter(None, paths)):
         try:
             yield read_program(Path(path))
         except DrillServerMissingError as error:
@@ -48,23 +47,28 @@ def _find_programs(on_broken: Callable[[str], None]) -> Iterator[ServerProgram]:
 
 
 def find_program(named: Path | None, backup: Release) -> ServerProgram:
-    """The named program, or the first on the PATH that fits the backup. Raises DrillServerMissingError."""
-    unfit, hint = list[str](), None
-    for program in [read_program(named)] if named else _find_programs(unfit.append):
+    """Return the program at `explicit_path`, or else the first on the PATH that can drill the backup.
+
+    Raises DrillServerMissingError.
+    """
+    rejected: list[str] = []
+    hint = None
+    programs: Iterable[ServerProgram] = [read_program(named)] if named else _find_programs(rejected.append)
+    for program in programs:
         if fits(program, backup, named=named is not None):
             return program
-        unfit.append(f"{program.path} ({program})")
+        rejected.append(f"{program.path} ({program})")
         if program.is_other_product(backup):
             hint = f"install {backup.product}; to test a migration, set --server-binary to the other product"
-    why = f"the backup is from {backup}; server binaries found: {', '.join(unfit) or 'none on the PATH'}"
+    why = f"the backup is from {backup}; server binaries found: {', '.join(rejected) or 'none on the PATH'}"
     raise DrillServerMissingError("find a server for the drill", why, hint=hint)
 
 
 def read_program(path: Path) -> ServerProgram:
-    """Ask a program for its version. Raises DrillServerMissingError if it is no server."""
+    """Run a program's `version` command, and parse it. Raises DrillServerMissingError for a non-server."""
     doing = f"get the version of {path}"
     try:
-        done = subprocess.run(  # noqa: S603 - no shell
+        result = subprocess.run(  # noqa: S603 - no shell
             [path.absolute(), "version"],
             stdin=subprocess.DEVNULL,
             capture_output=True,
@@ -77,11 +81,11 @@ def read_program(path: Path) -> ServerProgram:
     except (OSError, subprocess.TimeoutExpired) as error:
         why = (getattr(error, "strerror", "") or "timed out").lower()
         raise DrillServerMissingError(doing, why) from error
-    found = _VERSION.search(done.stdout)
-    if not found:
-        said = done.stderr.strip().rpartition("\n")[2][:200] if done.returncode else ""
-        raise DrillServerMissingError(doing, said or "the program is neither OpenBao nor Vault")
-    return ServerProgram(path=str(path.absolute()), product=found[1], version=found[2])
+    match = _VERSION.search(result.stdout)
+    if not match:
+        last_line = result.stderr.strip().rpartition("\n")[2][:200] if result.returncode else ""
+        raise DrillServerMissingError(doing, last_line or "the program is neither OpenBao nor Vault")
+    return ServerProgram(path=str(path.absolute()), product=match[1], version=match[2])
 
 
 class Executable(NamedTuple):
@@ -93,14 +97,14 @@ class Executable(NamedTuple):
 
 
 def launcher_environment() -> dict[str, str]:
-    """The variables for a command that runs outside of the isolation."""
+    """Return the environment for a command that runs outside the isolation, without credentials."""
     kept = {name: value for name, value in os.environ.items() if not _WITHHELD.search(name)}
     # Without a token, the program would ask the user's token helper for one.
     return kept | {"BAO_TOKEN": "none", "VAULT_TOKEN": "none"}
 
 
 def find_executable(command: str) -> Executable:
-    """The executable that the command ends in. The command's own file if it does not reveal one."""
+    """Return the executable that a command finally runs. Falls back to the command's own file."""
     name = f"bao-backup-{secrets.token_hex(8)}"
     with socket.socket(socket.AF_UNIX) as listener:
         listener.bind(f"\0{name}")  # Go writes an abstract address with "@"
@@ -115,16 +119,17 @@ def find_executable(command: str) -> Executable:
             start_new_session=True,
         ) as process:
             try:
-                found = _wait_for_caller(listener, process)
+                executable = _wait_for_caller(listener, process)
             finally:
                 with suppress(ProcessLookupError):
                     os.killpg(process.pid, signal.SIGKILL)
-    return found or Executable(Path(command).resolve(), os.environ.get("LD_LIBRARY_PATH", ""))
+    return executable or Executable(Path(command).resolve(), os.environ.get("LD_LIBRARY_PATH", ""))
 
 
 def _wait_for_caller(listener: socket.socket, process: subprocess.Popen[bytes]) -> Executable | None:
-    until = time.monotonic() + ANSWER_SECONDS
-    while process.poll() is None and time.monotonic() < until:
+    """Wait until `process` or a descendant connects, and return its executable. None if none does."""
+    deadline = time.monotonic() + ANSWER_SECONDS
+    while process.poll() is None and time.monotonic() < deadline:
         with suppress(TimeoutError, ProcessLookupError), listener.accept()[0] as stream:
             pid = peer_process(stream)
             # Any user can connect to an abstract socket.
@@ -134,11 +139,15 @@ def _wait_for_caller(listener: socket.socket, process: subprocess.Popen[bytes]) 
 
 
 def _executable_of(process: Path) -> Executable | None:
+    """Read the executable and the library path of a process from its folder in /proc."""
     try:
-        path, variables = (process / "exe").readlink(), (process / "environ").read_bytes().split(b"\0")
+        path = (process / "exe").readlink()
+        variables = (process / "environ").read_bytes().split(b"\0")
     except PermissionError:
         # A file with capabilities hides both, and Vault's packages set cap_ipc_lock.
-        named = shutil.which(os.fsdecode((process / "cmdline").read_bytes().partition(b"\0")[0]))
-        return Executable(Path(named).resolve()) if named else None
-    values = dict(os.fsdecode(each).partition("=")[::2] for each in variables)
-    return Executable(path, values.get("LD_LIBRARY_PATH", ""))
+        command = os.fsdecode((process / "cmdline").read_bytes().partition(b"\0")[0])
+        command_path = shutil.which(command)
+        return Executable(Path(command_path).resolve()) if command_path else None
+    assignments = (os.fsdecode(variable).partition("=") for variable in variables)
+    environment = {name: value for name, _, value in assignments}
+    return Executable(path, environment.get("LD_LIBRARY_PATH", ""))

@@ -1,8 +1,8 @@
-"""Starts and ends a drill's server, and deletes its folder when the drill is over, however it ends.
+"""Starts and stops a drill's server, and deletes its folder when the drill is over, however it ends.
 
-`server` runs it with the folder and the server's program. Each line on standard input starts the server, or
-ends it and starts it again; the answer is a line with its process id and the size of the log before it. The
-drill holds the other end: when it ends, or is killed, standard input is at its end, and the keeper cleans up.
+`isolated_server` runs it with the folder and the server's program. Each line on standard input starts or
+restarts the server; the response is a line with its process id and the offset where its log begins. The drill
+holds the other end of the pipe: when it exits or is killed, the supervisor reads EOF and cleans up.
 """
 
 from __future__ import annotations
@@ -18,13 +18,15 @@ from pathlib import Path
 
 from bao_backup.adapters.drill import confined
 
-#: The server's socket and log, in its folder.
-SOCKET, LOG, LOCK = "api.sock", "server.log", "lock"
+#: File names in the server's folder.
+SOCKET = "api.sock"
+LOG = "server.log"
+LOCK = "lock"
 UNSHARE = ("unshare", "--user", "--map-root-user", "--net")
 
 
 def main(folder: Path, program: str) -> None:
-    """Serve the drill until its end."""
+    """Start or restart the server for each line on standard input, and clean up at EOF."""
     for ignored in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(ignored, signal.SIG_IGN)
     with (folder / LOCK).open("w") as lock:
@@ -34,19 +36,19 @@ def main(folder: Path, program: str) -> None:
             while sys.stdin.readline():
                 _end(server)
                 (folder / SOCKET).unlink(missing_ok=True)
-                logged = 0 if server is None else (folder / LOG).stat().st_size
+                log_offset = 0 if server is None else (folder / LOG).stat().st_size
                 server = _start(folder, program)
-                print(server.pid, logged, flush=True)
+                print(server.pid, log_offset, flush=True)
         finally:
             _end(server)
             shutil.rmtree(folder, ignore_errors=True)
 
 
 def _start(folder: Path, program: str) -> subprocess.Popen[bytes]:
-    inside = (sys.executable, "-m", confined.__name__, str(folder), program)
+    command = (sys.executable, "-m", confined.__name__, str(folder), program)
     with (folder / LOG).open("ab") as log:
         return subprocess.Popen(  # noqa: S603 - no shell
-            [*UNSHARE, *inside], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
+            [*UNSHARE, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
         )
 
 

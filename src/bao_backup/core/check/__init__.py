@@ -1,4 +1,5 @@
-"""The report of a configuration check: its lines, their states, and the exit code.
+"""Evaluates the results of a configuration check into a report: its lines, their states, the exit code.
 
-Never asks a server or a store: findings are arguments. Start with `report`, then `storage`.
+Never contacts a server or a store: observations are passed in. Start with `report`, then `server_checks` and
+`storage_checks`.
 """

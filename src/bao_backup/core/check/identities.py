@@ -1,4 +1,4 @@
-"""The lines of a check about identities: a verdict on each, and the recipients that none has proven."""
+"""Check lines for age identities: what each one decrypts, and which recipients none of them matches."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ _GIVE_ANOTHER = "pass a recipient's private key, or add this identity's public k
 
 
 class IdentityTrial(Value, frozen=True, kw_only=True):
-    """What one identity was seen to decrypt."""
+    """The result of testing what one identity can decrypt."""
 
     name: str
     #: The target's recipients that it belongs to.
@@ -28,52 +28,53 @@ class IdentityTrial(Value, frozen=True, kw_only=True):
 
 
 def judge_identities(trials: Sequence[IdentityTrial], recipients: Sequence[str]) -> Iterator[CheckLine]:
-    """A line for each identity, and one for the recipients whose private key nobody has shown."""
-    proven = {recipient for trial in trials for recipient in trial.recipients}
-    is_served = bool(proven) if recipients else any(trial.backup for trial in trials)
+    """Yield a line for each identity, and a warning for the recipients that no identity matches."""
+    matched = {recipient for trial in trials for recipient in trial.recipients}
+    any_identity_fits = bool(matched) if recipients else any(trial.backup for trial in trials)
     for number, trial in enumerate(trials, 1):
         name = "identity" if number == 1 else f"identity {number}"
-        yield _judge_identity(name, trial, recipients, is_served=is_served)
-    if unproven := [recipient for recipient in recipients if recipient not in proven]:
-        words = f"none of the given identities matches {_listed(unproven)}"
+        yield _judge_identity(name, trial, recipients, is_served=any_identity_fits)
+    unmatched = [recipient for recipient in recipients if recipient not in matched]
+    if unmatched:
+        message = f"none of the given identities matches {_listed(unmatched)}"
         remedy = (
             "ask the key's owner to run this check with --identity; replace any recipient whose key is lost"
         )
-        yield warned("unproven", words, remedy)
+        yield warned("unproven", message, remedy)
 
 
 def _judge_identity(
     name: str, trial: IdentityTrial, recipients: Sequence[str], *, is_served: bool
 ) -> CheckLine:
-    """`is_served`: some identity fits this target, so this one may be meant for other backups."""
-    stored = f"the beginning of {trial.backup}" if trial.backup else ""
-    untried = "".join(f"; {problem}" for problem in trial.problems)
-    if trial.recipients or (stored and not recipients):
-        new = f"new backups, as {_listed(trial.recipients)}" if trial.recipients else ""
-        return passed(name, f"{trial.name} decrypts {', and '.join(filter(None, (new, stored)))}{untried}")
-    if is_served and stored:
-        words = f"{trial.name} decrypts {stored}, but not new backups{untried}"
+    """Return the line for one identity.
+
+    With `any_identity_fits`, some identity fits this target, so this one may be meant for other backups.
+    """
+    stored_backup = f"the beginning of {trial.backup}" if trial.backup else ""
+    problems = "".join(f"; {problem}" for problem in trial.problems)
+    if trial.recipients or (stored_backup and not recipients):
+        new_backups = f"new backups, as {_listed(trial.recipients)}" if trial.recipients else ""
+        decrypted = ", and ".join(filter(None, (new_backups, stored_backup)))
+        return passed(name, f"{trial.name} decrypts {decrypted}{problems}")
+    if is_served and stored_backup:
+        message = f"{trial.name} decrypts {stored_backup}, but not new backups{problems}"
         return warned(
-            name, words, "keep this identity until retention has deleted the last backup that needs it"
+            name, message, "keep this identity until retention has deleted the last backup that needs it"
         )
     if is_served and trial.other_targets:
         return skipped(name, f"{trial.name} is for the target {', '.join(trial.other_targets)}")
     if recipients:
-        doing, why = (
-            "decrypt new backups",
-            f"the identity matches none of the target's recipients: {_listed(recipients)}",
-        )
+        doing = "decrypt new backups"
+        why = f"the identity matches none of the target's recipients: {_listed(recipients)}"
     else:
-        doing, why = (
-            "decrypt stored backups",
-            "the identity decrypts neither the newest nor the oldest encrypted backup",
-        )
-    error = IdentityError(f"{doing} with {trial.name}", why + untried, hint=trial.hint or _GIVE_ANOTHER)
+        doing = "decrypt stored backups"
+        why = "the identity decrypts neither the newest nor the oldest encrypted backup"
+    error = IdentityError(f"{doing} with {trial.name}", why + problems, hint=trial.hint or _GIVE_ANOTHER)
     return failed(name, error)
 
 
 def drill_without_identity(cluster: str) -> CheckLine:
-    """The line for drills of an encrypted target that have no identity."""
+    """Return the failed line for a cluster whose drills have no identity for its encrypted backups."""
     why = "the backups are encrypted, but spec.backup.restoreTest has no identity, so every drill will fail"
     hint = "set spec.backup.restoreTest.identitySecretRef to a Secret with a recipient's private key"
     return failed("drill identity", IdentityError(f"run drills for {cluster}", why, hint=hint))

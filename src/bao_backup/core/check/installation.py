@@ -1,4 +1,4 @@
-"""The lines of `check --kubernetes`: what a manager finds there, and what it makes of it."""
+"""The lines of `check --kubernetes`: CRDs, admission policies, operators, managers and documents."""
 
 from __future__ import annotations
 
@@ -33,47 +33,48 @@ class Definition(Value, frozen=True, kw_only=True):
 
 
 class ForeignPolicy(Value, frozen=True, kw_only=True):
-    """An admission policy or webhook of somebody else that sees what a manager writes."""
+    """A third-party admission policy or webhook that applies to objects that a manager writes."""
 
     name: str
-    #: The plurals of those kinds.
+    #: The plural names of those resources.
     resources: tuple[str, ...]
-    #: Whether it asks for rights of whoever changes a document.
+    #: Whether it checks the permissions of whoever changes a document.
     asks_for_rights: bool = False
 
 
 def judge_definition(found: Definition) -> CheckLine:
-    """Whether the CRD has all fields of this release."""
+    """Report whether the CRD has all fields of this release."""
     if not found.dropped:
         return passed("crd", f"{found.name} has all fields")
-    named = sorted(found.dropped, key=lambda path: path.count("."))[:_MOST_NAMED]
-    more = f" and {rest} more" if (rest := len(found.dropped) - len(named)) else ""
-    whose = f"{found.name} comes from the OpenBao operator or an older release"
+    listed_fields = sorted(found.dropped, key=lambda path: path.count("."))[:_MOST_NAMED]
+    unlisted_count = len(found.dropped) - len(listed_fields)
+    suffix = f" and {unlisted_count} more" if unlisted_count else ""
+    origin = f"{found.name} comes from the OpenBao operator or an older release"
     remedy = (
         "if the CRD is the operator's, keep it with crds.install=false; if it is from an older bao-backup, "
         "replace it"
     )
     if any(path.endswith("backup.target.encryption") for path in found.dropped):
-        more += "; a target's encryption setting is also dropped, so its backups are stored in plaintext"
-    return passed("crd", f"{whose}; it drops {', '.join(named)}{more}", remedy)
+        suffix += "; a target's encryption setting is also dropped, so its backups are stored in plaintext"
+    return passed("crd", f"{origin}; it drops {', '.join(listed_fields)}{suffix}", remedy)
 
 
 def no_definition(groups: Sequence[str]) -> CheckLine:
-    """The line for a Kubernetes cluster without any CRD of clusters."""
+    """Return the failed line for a Kubernetes cluster without the OpenBaoCluster CRD."""
     why = f"the CRD is not installed in {' or '.join(groups)}"
     hint = "install the Helm chart, or apply the output of bao-backup crds"
     return failed("crd", ConfigurationError("find the OpenBaoCluster CRD", why, hint=hint))
 
 
 def judge_policies(found: Sequence[ForeignPolicy]) -> Iterator[CheckLine]:
-    """One line for each. Only the API server can tell whether one refuses something."""
+    """Yield a line for each policy. None fails: only the API server knows whether one rejects a write."""
     for policy in found:
-        words = f"{policy.name} applies to {', '.join(policy.resources)}"
+        message = f"{policy.name} applies to {', '.join(policy.resources)}"
         if policy.asks_for_rights:
             remedy = "users who run trigger may need these permissions; the manager does not"
-            yield passed("policy", f"{words}, and checks the permissions of whoever changes them", remedy)
+            yield passed("policy", f"{message}, and checks the permissions of whoever changes them", remedy)
         else:
-            yield passed("policy", words)
+            yield passed("policy", message)
     if not found:
         yield passed(
             "policy", "no third-party admission policy or webhook applies to what the manager writes"
@@ -81,7 +82,7 @@ def judge_policies(found: Sequence[ForeignPolicy]) -> Iterator[CheckLine]:
 
 
 def judge_operators(running: Sequence[str]) -> CheckLine:
-    """`running` are the Deployments of the OpenBao operator that have replicas."""
+    """Warn if the OpenBao operator is running. `running` names its Deployments that have replicas."""
     if not running:
         return passed("operator", "the OpenBao operator is not running: none of its Deployments has replicas")
     remedy = (
@@ -92,14 +93,17 @@ def judge_operators(running: Sequence[str]) -> CheckLine:
 
 
 def judge_manager(fleet: Fleet) -> Iterator[CheckLine]:
-    """Whether a manager works for the clusters. Its absence only warns: this check precedes an install."""
+    """Report whether a manager is running for each cluster.
+
+    A missing manager is only a warning, since this check is run before installing one.
+    """
     for finding in fleet.findings:
         if finding.reason == ROLE_MISSING:
             yield failed("manager", missing_role_error("use the manager", finding))
         else:
             yield warned("manager", f"{finding.code}: {finding.message}", finding.remedy)
-    for doubt in dict.fromkeys(doubt for _, doubt in fleet.unchecked):
-        yield skipped("manager", f"not checked: {doubt}")
+    for reason in dict.fromkeys(reason for _, reason in fleet.unchecked):
+        yield skipped("manager", f"not checked: {reason}")
     if fleet.findings or fleet.unchecked:
         return
     if fleet.clusters:
@@ -109,53 +113,54 @@ def judge_manager(fleet: Fleet) -> Iterator[CheckLine]:
 
 
 def missing_role_error(doing: str, finding: Finding) -> KubernetesDeniedError:
-    """The error for a finding with the reason `ROLE_MISSING`."""
+    """Return the error for a finding with the reason `ROLE_MISSING`."""
     return KubernetesDeniedError(doing, finding.message, hint=finding.remedy)
 
 
 def judge_document(observed: Observed, groups: Sequence[str], defaults: Allowlist) -> Iterator[CheckLine]:
-    """The lines of one cluster.
+    """Yield the lines for one cluster's document.
 
     Args:
-        observed: its document and status.
-        groups: the API groups that have a document of its name. The first one counts.
-        defaults: what an installation allows unless its values say more.
+        observed: the document and its status.
+        groups: the API groups that have a document of this name. The first one counts.
+        defaults: what an installation allows unless its chart values allow more.
     """
-    name, document = f"{observed.namespace}/{observed.name}", observed.document
+    name = f"{observed.namespace}/{observed.name}"
+    document = observed.document
     if document is None:
         yield failed("cluster", DocumentError(f"read the document {name}", observed.problems))
         return
-    where = f"{name} in {groups[0]}" + "".join(f" (the one in {other} is ignored)" for other in groups[1:])
+    label = f"{name} in {groups[0]}" + "".join(f" (the one in {other} is ignored)" for other in groups[1:])
     if document.spec.backup is None:
-        yield skipped("cluster", f"{where} has no spec.backup")
+        yield skipped("cluster", f"{label} has no spec.backup")
         return
-    verdict = observed.status.condition(CONDITION)
+    condition = observed.status.condition(CONDITION)
     is_managed = observed.status.observed_generation == observed.generation
-    if is_managed and verdict is not None and verdict.status == "False":
+    if is_managed and condition is not None and condition.status == "False":
         hint = "correct the document, or the chart value `allowed`"
-        yield failed("cluster", ConfigurationError(f"back up {where}", verdict.message, hint=hint))
+        yield failed("cluster", ConfigurationError(f"back up {label}", condition.message, hint=hint))
     elif blocked := preflight(observed, Trigger.SCHEDULED):
-        words = f"{where} is not being backed up: {blocked.message}"
+        message = f"{label} is not being backed up: {blocked.message}"
         yield warned(
             "cluster",
-            words,
+            message,
             f"backups resume once {blocked.reason} is resolved; bao-backup status shows the current state",
         )
     else:
-        yield passed("cluster", f"{where} is valid" + ("" if is_managed else "; no manager has seen it yet"))
+        yield passed("cluster", f"{label} is valid" + ("" if is_managed else "; no manager has seen it yet"))
     if not is_managed and (violations := cluster_violations(document, defaults)):
-        words = f"{name}: {describe_problems(violations)}"
-        yield warned("allowed", words, "remove the field, or add its value to the chart value `allowed`")
+        message = f"{name}: {describe_problems(violations)}"
+        yield warned("allowed", message, "remove the field, or add its value to the chart value `allowed`")
     backup = document.spec.backup
     if backup.drills and backup.target.recipients and not backup.drills.identity_secret:
         yield drill_without_identity(name)
     if document.warnings:
         yield warned("mistake", f"{name}: {describe_problems(document.warnings)}", "correct the document")
     if document.ignored:
-        words = f"{name}: these fields have no effect in bao-backup: {', '.join(document.ignored)}"
+        message = f"{name}: these fields have no effect in bao-backup: {', '.join(document.ignored)}"
         yield warned(
             "ignored",
-            words,
+            message,
             "remove these fields unless the OpenBao operator still needs them; bao-backup schema lists "
             "the supported fields",
         )

@@ -24,16 +24,16 @@ from bao_backup.core.values import Value
 if TYPE_CHECKING:
     from bao_backup.core.schedule.cron import Schedule
 
-#: A difference between clocks that is not an error, but needs attention.
+#: Clock skew above this is not an error yet, but needs attention.
 SUSPICIOUS = timedelta(seconds=30)
-#: The difference that servers tolerate in JWT logins (OpenBao documentation, "JWT/OIDC auth method",
+#: The skew that servers tolerate in JWT logins (OpenBao documentation, "JWT/OIDC auth method",
 #: `clock_skew_leeway`); S3 tolerates 15 minutes.
 TOLERATED = timedelta(seconds=60)
 #: Probes of other checks that are older than this belong to killed checks.
 DEAD_AFTER = timedelta(minutes=15)
 
-#: The number of slots to show. More than one in an hour is probably a mistake in the schedule.
 SLOTS_SHOWN = 5
+#: More than one slot an hour is probably a mistake in the schedule.
 MOST_A_DAY = 24
 
 
@@ -44,7 +44,7 @@ class LineState(StrEnum):
     #: Backups work now, but somebody must act. It does not change the exit code.
     WARNING = "Warning"
     FAILED = "Failed"
-    #: The identity has no right to do or see it, and runs do not need it.
+    #: The identity lacks the permission for this, and runs do not need it.
     NOT_PERMITTED = "NotPermitted"
     #: It was not tested, or does not apply.
     SKIPPED = "Skipped"
@@ -55,7 +55,7 @@ class CheckLine(Value, frozen=True, kw_only=True):
 
     name: str
     state: LineState
-    #: The finding, for people.
+    #: The human-readable message.
     words: str
     #: What to do about it. A passed line may also have one, if something needs attention.
     remedy: str = ""
@@ -70,7 +70,7 @@ class CheckReport(Value, frozen=True, kw_only=True):
     namespace: str
     name: str
     lines: tuple[CheckLine, ...]
-    #: When the credentials end, the earliest first.
+    #: When the credentials expire, earliest first.
     expiries: tuple[Expiry, ...] = ()
 
     @property
@@ -88,17 +88,17 @@ class CheckReport(Value, frozen=True, kw_only=True):
 
 
 def passed(name: str, words: str, remedy: str = "") -> CheckLine:
-    """A line that passed. With a `remedy`, it still needs attention."""
+    """Build a passed line. With a `remedy`, it still needs attention."""
     return CheckLine(name=name, state=LineState.PASSED, words=words, remedy=remedy)
 
 
 def warned(name: str, words: str, remedy: str) -> CheckLine:
-    """A line for something that works now, and will end or go unnoticed unless somebody acts."""
+    """Build a warning: something works now, but will break or go unnoticed unless the user acts."""
     return CheckLine(name=name, state=LineState.WARNING, words=words, remedy=remedy)
 
 
 def failed(name: str, error: BaoBackupError) -> CheckLine:
-    """A line that failed with this error."""
+    """Build a failed line from an error."""
     return CheckLine(
         name=name,
         state=LineState.FAILED,
@@ -110,31 +110,32 @@ def failed(name: str, error: BaoBackupError) -> CheckLine:
 
 
 def not_permitted(name: str, words: str, remedy: str = "") -> CheckLine:
-    """A line for something that the identity has no right to, and that runs do not need."""
+    """Build a line for something that the identity has no permission for, and that runs do not need."""
     return CheckLine(name=name, state=LineState.NOT_PERMITTED, words=words, remedy=remedy)
 
 
 def skipped(name: str, words: str) -> CheckLine:
-    """A line that was not checked."""
+    """Build a line for something that was not checked."""
     return CheckLine(name=name, state=LineState.SKIPPED, words=words)
 
 
 def judge_copies(lines: Sequence[CheckLine]) -> CheckLine:
-    """One line for the second target, from those of its own check: the first that failed, or its place."""
-    return replace(next((line for line in lines if line.state is LineState.FAILED), lines[0]), name="copies")
+    """Reduce the secondary target's lines to one: its first failure, or else the line with its location."""
+    failures = (line for line in lines if line.state is LineState.FAILED)
+    return replace(next(failures, lines[0]), name="copies")
 
 
 # --- findings ----------------------------------------------------------------------------
 
 
 def judge_server_clock(offset: timedelta | None) -> CheckLine:
-    """Whether logins will fail because of the clocks. `None`: the server does not report its time."""
+    """Report whether clock skew will break logins. `offset` is None if the server reports no time."""
     doing = "compare this machine's clock with the server's"
     return _judge_clock("serverClock", "server", offset, lambda why: ServerClockError(doing, why))
 
 
 def judge_store_clock(offset: timedelta) -> CheckLine:
-    """Whether requests will fail because of the clocks."""
+    """Report whether clock skew will break requests to the store."""
     doing = "compare this machine's clock with the store's"
     return _judge_clock("storeClock", "store", offset, lambda why: StorageClockError(doing, why))
 
@@ -144,71 +145,74 @@ def _judge_clock(
 ) -> CheckLine:
     if offset is None:
         return skipped(name, f"the {whose} does not report its time")
-    apart = abs(offset)
-    if apart < timedelta(seconds=2):
+    skew = abs(offset)
+    if skew < timedelta(seconds=2):
         return passed(name, f"the clocks of this machine and the {whose} agree")
-    ahead = "ahead of" if offset > timedelta() else "behind"
-    words = f"the {whose}'s clock is {duration_in_words(apart)} {ahead} this machine's"
-    if apart > TOLERATED:
-        return failed(name, error(words))
+    direction = "ahead of" if offset > timedelta() else "behind"
+    message = f"the {whose}'s clock is {duration_in_words(skew)} {direction} this machine's"
+    if skew > TOLERATED:
+        return failed(name, error(message))
     remedy = (
-        "synchronize both clocks (NTP): with a larger skew, logins are rejected" if apart > SUSPICIOUS else ""
+        "synchronize both clocks (NTP): with a larger skew, logins are rejected" if skew > SUSPICIOUS else ""
     )
-    return passed(name, words, remedy)
+    return passed(name, message, remedy)
 
 
 def with_expiries(
     lines: Sequence[CheckLine], expiries: Sequence[Expiry], schedule: Schedule | None, now: datetime
 ) -> list[CheckLine]:
-    """The lines, with a warning for each credential that ends soon. That of a token is the login's line."""
-    judged = list(lines)
-    for expiry in (each for each in expiries if is_due(each, schedule, now)):
-        line = warned("expiry", f"{expiry.describe(now)}, {age_in_words(expiry.time, now)}", expiry.remedy)
+    """Return the lines, with a warning for each credential that expires soon.
+
+    The warning for a token replaces the "login" line.
+    """
+    result = list(lines)
+    for expiry in expiries:
+        if not is_due(expiry, schedule, now):
+            continue
+        warning = warned("expiry", f"{expiry.describe(now)}, {age_in_words(expiry.time, now)}", expiry.remedy)
         if expiry.subject == Credential.TOKEN:
-            judged = [replace(line, name="login") if each.name == "login" else each for each in judged]
+            result = [replace(warning, name="login") if line.name == "login" else line for line in result]
         else:
-            judged.append(line)
-    return judged
+            result.append(warning)
+    return result
 
 
 def judge_slots(schedule: Schedule | None, now: datetime, *, suspended: bool = False) -> CheckLine:
-    """The times of the next backups."""
+    """Report the times of the next backups, with a remedy if they are suspended or too frequent."""
     if schedule is None:
         return skipped("nextSlot", "no schedule is configured: only a document can set one")
     first, *later = schedule.next_starts(now, MOST_A_DAY + 1)
-    then = ", ".join(time_in_words(start) for start in later[: SLOTS_SHOWN - 1])
-    words = f"{time_in_words(first)}, {age_in_words(first, now)}; then {then}"
+    later_times = ", ".join(time_in_words(start) for start in later[: SLOTS_SHOWN - 1])
+    message = f"{time_in_words(first)}, {age_in_words(first, now)}; then {later_times}"
     if suspended:
         remedy = "set spec.backup.suspend to false to take backups"
-        return passed("nextSlot", f"none, because spec.backup.suspend is true; otherwise {words}", remedy)
+        return passed("nextSlot", f"none, because spec.backup.suspend is true; otherwise {message}", remedy)
     if later[-1] - first < timedelta(days=1):
         remedy = (
             f"that is more than {MOST_A_DAY} backups a day: check the schedule's minute and hour fields (* "
             "*/6 * * * means every minute of every sixth hour)"
         )
-        return passed("nextSlot", words, remedy)
-    return passed("nextSlot", words)
+        return passed("nextSlot", message, remedy)
+    return passed("nextSlot", message)
 
 
 # --- the result of a check that runs as a Job ---------------------------------------------------
 
 
 def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> Result:
-    """The report as an executor's result: all failures with their remedies, or a success."""
-    bad = report.failed
-    counts = ", ".join(
-        f"{count} {words}"
-        for state, words in (
-            (LineState.PASSED, "passed"),
-            (LineState.WARNING, "with a warning"),
-            (LineState.NOT_PERMITTED, "not permitted"),
-        )
-        if (count := sum(line.state is state for line in report.lines))
-    )
+    """Convert the report to an executor's result: all failures with their remedies, or a success."""
+    failures = report.failed
+    labels = {
+        LineState.PASSED: "passed",
+        LineState.WARNING: "with a warning",
+        LineState.NOT_PERMITTED: "not permitted",
+    }
+    states = [line.state for line in report.lines]
+    counts = ", ".join(f"{states.count(state)} {label}" for state, label in labels.items() if state in states)
     return Result(
-        outcome=Outcome.FAILED if bad else Outcome.SUCCEEDED,
-        reason=bad[0].reason if bad else "ConfigurationProven",
-        message=in_one_line(bad) if bad else f"the configuration passed the check: {counts}",
+        outcome=Outcome.FAILED if failures else Outcome.SUCCEEDED,
+        reason=failures[0].reason if failures else "ConfigurationProven",
+        message=in_one_line(failures) if failures else f"the configuration passed the check: {counts}",
         exit_code=report.exit_code,
         started=started,
         finished=finished,
@@ -219,9 +223,9 @@ def result_of(report: CheckReport, *, started: datetime, finished: datetime) -> 
 
 
 def in_one_line(lines: Sequence[CheckLine]) -> str:
-    """Lines with their remedies, joined to one line."""
-    told = (
+    """Format check lines and their remedies as one line of text."""
+    parts = (
         f"{line.name}: {line.words}; {line.remedy}" if line.remedy else f"{line.name}: {line.words}"
         for line in lines
     )
-    return " | ".join(told)
+    return " | ".join(parts)

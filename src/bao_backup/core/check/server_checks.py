@@ -1,4 +1,4 @@
-"""Judges a server's answers to a check: rights, seal and nodes."""
+"""Turns a server's responses into check lines: login, capabilities, seal and nodes."""
 
 from __future__ import annotations
 
@@ -17,117 +17,114 @@ from bao_backup.core.text import count_in_words, duration_in_words
 
 #: The hint for tokens that expire.
 _LASTING_LOGIN = "use a periodic token, or an auth method that logs in on each run (AppRole, JWT)"
-#: A follower is behind if it lacks this number of Raft entries. Autopilot has the same limit.
+#: A follower is reported if it lags by more Raft entries than this. Autopilot has the same limit.
 LATE_ENTRIES = 1000
 
 
 def judge_token(facts: LoginFacts) -> CheckLine:
-    """The line of a configured token: how long it will work."""
+    """Report how long a configured token will keep working."""
     if facts.known is None:
         return warned("login", END_UNKNOWN, ALLOW_LOOKUP)
     if not facts.known:
         return passed("login", "a token is configured; the next line shows whether it is valid")
     if facts.uses_left is not None:
-        words = f"the token has {count_in_words(facts.uses_left, 'use')} left"
-        return warned("login", words, f"each backup takes several uses; {_LASTING_LOGIN}")
+        message = f"the token has {count_in_words(facts.uses_left, 'use')} left"
+        return warned("login", message, f"each backup takes several uses; {_LASTING_LOGIN}")
     if facts.seconds_left is None:
         return passed("login", "the token does not expire")
-    left = duration_in_words(timedelta(seconds=facts.seconds_left))
+    time_left = duration_in_words(timedelta(seconds=facts.seconds_left))
     if facts.periodic:
         return passed(
-            "login", f"the token is periodic, and each run renews it; without a run it expires in {left}"
+            "login", f"the token is periodic, and each run renews it; without a run it expires in {time_left}"
         )
     return passed(
-        "login", f"the token expires in {left}", f"after that, every backup will fail: {_LASTING_LOGIN}"
+        "login", f"the token expires in {time_left}", f"after that, every backup will fail: {_LASTING_LOGIN}"
     )
 
 
 def judge_login(method: AuthMethod | None, address: str) -> CheckLine:
-    """The line of a login that the server accepted. No server tells how many uses a secret id has left."""
-    words = f"{address} accepted the login"
+    """Return the line for an accepted login. Servers do not report how many uses a secret id has left."""
+    message = f"{address} accepted the login"
     if method is AuthMethod.APPROLE:
-        words += "; if the secret ID has limited uses, this check consumed one, as each run does"
-    return passed("login", words)
+        message += "; if the secret ID has limited uses, this check consumed one, as each run does"
+    return passed("login", message)
 
 
 def judge_rights(capabilities: Capabilities, leader_check: LeaderCheck) -> CheckLine:
-    """The line of a login that can read snapshots: whether it has more rights than necessary.
+    """Report whether a login that can read snapshots has more capabilities than it needs.
 
     Args:
-        capabilities: by path. None if the login may not ask for them.
-        leader_check: of the snapshot that it has read.
+        capabilities: the login's capabilities by path. None if it may not query them.
+        leader_check: the leader check of the snapshot that it has read.
     """
-    found = (capabilities or {}).get(SNAPSHOT_PATH, frozenset({"read"}))
-    if found <= {"read"}:
+    granted = (capabilities or {}).get(SNAPSHOT_PATH, frozenset({"read"}))
+    if granted <= {"read"}:
         return passed(
             "snapshot",
             f"the login can read {SNAPSHOT_PATH}, and the server sends a snapshot",
             "; ".join(leader_check.warnings),
         )
-    more = ", ".join(sorted(found - {"read"}))
-    words = f"the login can read {SNAPSHOT_PATH}, but has more permissions than a backup needs: {more}"
+    excess = ", ".join(sorted(granted - {"read"}))
+    message = f"the login can read {SNAPSHOT_PATH}, but has more permissions than a backup needs: {excess}"
     remedy = "use a dedicated login for backups; bao-backup policy prints least-privilege permissions"
-    return passed("snapshot", words, "; ".join((*leader_check.warnings, remedy)))
+    return passed("snapshot", message, "; ".join((*leader_check.warnings, remedy)))
 
 
 def judge_seal(seal: Seal, keys: tuple[str, ...], *, whole: bool) -> CheckLine:
-    """The line about the seal, which is needed to open the backups.
+    """Report which seal and key will be needed to open the backups.
 
     Args:
         seal: the server's.
         keys: the names of the seal's keys, as the snapshot has them.
         whole: whether the snapshot was read to its end, where the server uses the seal.
     """
-    words = f"{seal.describe(keys)} will open the backups"
+    message = f"{seal.describe(keys)} will open the backups"
     if not seal.automatic or whole:
-        return passed("seal", words)
+        return passed("seal", message)
     remedy = (
         "the server uses the seal's key only at the end of a snapshot, and this snapshot is too large for "
         "the check to read completely: confirm that the first backup succeeds"
     )
-    return passed("seal", words, remedy)
+    return passed("seal", message, remedy)
 
 
 def judge_nodes(
     nodes: Sequence[Node], members: Sequence[str] | None, leader: Leader, route: Route
 ) -> CheckLine:
-    """The line of the nodes. Backups only need the leader, so another broken node is not a failure.
+    """Report the health of the nodes. Backups only need the leader, so a broken follower is not a failure.
 
     Args:
-        nodes: the answers of the configured addresses.
-        members: of the Raft cluster. None if the login may not ask for them.
+        nodes: the status of each configured address.
+        members: the members of the Raft cluster. None if the login may not list them.
         leader: the active node.
-        route: what its address is.
+        route: how the leader's address reaches it, such as through a load balancer.
     """
-    newest = max((node.applied_index for node in nodes), default=0)
-    troubles = [trouble for node in nodes if (trouble := _trouble(node, newest))]
-    words = f"{count_in_words(len(nodes), 'node')} queried, the leader is {leader.address}"
-    unnamed = members is not None and len(members) > len(nodes)
-    if members is not None and unnamed:
-        words = f"{words}; the cluster has {len(members)}"
-    words = f"{words}; that address is {route.describe()}"
+    newest_index = max((node.applied_index for node in nodes), default=0)
+    remedies = [remedy for node in nodes if (remedy := _trouble(node, newest_index))]
+    message = f"{count_in_words(len(nodes), 'node')} queried, the leader is {leader.address}"
+    has_unlisted_members = members is not None and len(members) > len(nodes)
+    if members is not None and has_unlisted_members:
+        message = f"{message}; the cluster has {len(members)}"
+    message = f"{message}; that address is {route.describe()}"
     if not reaches_leader(route, nodes, members):
-        own = f", {route.leader_address}" if route.leader_address else ""
-        unless = " (unless the cluster has only one node)" * (
-            members is None and route.balancing is Balancing.NONE
-        )
-        troubles.append(
-            f"backups work through this address, but a restore needs the leader's own address{own}{unless}"
-        )
-    elif unnamed and route.balancing is Balancing.NONE:
-        troubles.append("list the address of every node, or backups will stop when the leader changes")
-    return passed("nodes", words, "; ".join(troubles))
+        remedy = "backups work through this address, but a restore needs the leader's own address"
+        if route.leader_address:
+            remedy += f", {route.leader_address}"
+        if members is None and route.balancing is Balancing.NONE:
+            remedy += " (unless the cluster has only one node)"
+        remedies.append(remedy)
+    elif has_unlisted_members and route.balancing is Balancing.NONE:
+        remedies.append("list the address of every node, or backups will stop when the leader changes")
+    return passed("nodes", message, "; ".join(remedies))
 
 
 def _trouble(node: Node, newest: int) -> str:
-    """The remedy for a node. Empty if the node is healthy."""
+    """Return the remedy for an unhealthy node, or "" for a healthy one."""
     name = f"{node.address} ({node.ip})" if node.ip and node.ip not in node.address else node.address
     match node.state:
         case NodeState.ACTIVE | NodeState.STANDBY:
-            late = newest - node.applied_index if node.applied_index else 0
-            return (
-                f"{name} is {late} entries behind: check its disk and network" if late > LATE_ENTRIES else ""
-            )
+            lag = newest - node.applied_index if node.applied_index else 0
+            return f"{name} is {lag} entries behind: check its disk and network" if lag > LATE_ENTRIES else ""
         case NodeState.SEALED:
             return f"{name} is sealed: unseal it"
         case NodeState.NOT_INITIALISED:
@@ -137,6 +134,6 @@ def _trouble(node: Node, newest: int) -> str:
 
 
 def judge_unrevoked(error: BaoBackupError) -> CheckLine:
-    """The line of a token that could not be revoked. This does not fail backups."""
+    """Return the line for a token that could not be revoked. This does not fail backups."""
     remedy = 'the policy needs: path "auth/token/revoke-self" { capabilities = ["update"] }'
     return not_permitted("revoke", f"the login token was not revoked: {error.why}", remedy)

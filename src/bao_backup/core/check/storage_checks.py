@@ -1,4 +1,4 @@
-"""Compares the facts of a store with what backups need. Each fact becomes a line of a check."""
+"""Compares a store's settings with what backups need. Each setting becomes a check line."""
 
 from __future__ import annotations
 
@@ -18,10 +18,10 @@ from bao_backup.core.storage.facts import ExpiryRule, StoreFacts, UnknownFact
 from bao_backup.core.text import count_in_words, size_in_words
 from bao_backup.core.values import Value
 
-#: The lines about facts, in order.
+#: The names of the lines that `evaluate_store_facts` returns, in order.
 FACTS = ("versioning", "lock", "lifecycle", "uploads", "encryption", "space")
 _DAY = 24 * 3600
-#: Backups up to this age should be readable at once.
+#: Backups up to this age should be readable immediately.
 _RECENT_DAYS = 7
 #: The maximum number of days for each unit of a keep rule.
 _LENGTHS = {"hourly": 1 / 24, "daily": 1, "weekly": 7, "monthly": 31, "yearly": 366}
@@ -47,14 +47,14 @@ class StoreExpectations(Value, frozen=True, kw_only=True):
     largest: int = 0
     #: The backups that are pinned now.
     pinned: tuple[StoredBackup, ...] = ()
-    #: Whether the store told the lock of a new object. None: no object was written.
+    #: Whether the store reported a lock on a new object. None: no object was written.
     lock_seen: bool | None = None
     #: Whether the identity deleted the probes, and so could prune.
     may_delete: bool = False
 
 
 def judge_facts(facts: StoreFacts, expected: StoreExpectations) -> tuple[CheckLine, ...]:
-    """A line for each fact."""
+    """Return a line for each of `FACT_LINE_NAMES`."""
     return (
         _versioning(facts, expected),
         _unknown_lock(facts, expected) or _lock(facts, expected),
@@ -81,15 +81,14 @@ def _versioning(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
         return _unseen(name, "the versioning status", facts.versioning)
     if not facts.versioning:
         return passed(name, "off: deleted objects cannot be recovered")
-    stays = "on: deleted backups remain as old versions" if drops(expected.retention) else "on"
-    remedy = (
-        "add a lifecycle rule that removes old versions after a few days" if drops(expected.retention) else ""
-    )
-    return passed(name, stays, remedy)
+    if not drops(expected.retention):
+        return passed(name, "on")
+    remedy = "add a lifecycle rule that removes old versions after a few days"
+    return passed(name, "on: deleted backups remain as old versions", remedy)
 
 
 def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine | None:
-    """A warning if runs do not know the locks that the bucket sets by default."""
+    """Return a warning if runs cannot see the locks that the bucket sets by default, otherwise None."""
     if expected.lock_days:
         return None
     if expected.locked_by_default and expected.lock_seen is False:
@@ -103,10 +102,10 @@ def _unknown_lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine |
         return None
     remedy = "grant the identity s3:GetObjectRetention, which bao-backup policy store includes for retention"
     if facts.locks_expected or facts.lock_default:
-        words = "the store locks objects, but the identity cannot read locks, so retention deletes nothing"
-        return warned("lock", words, remedy)
-    words = "the identity cannot read locks, so retention would hide a locked backup behind a delete marker"
-    return warned("lock", words, remedy)
+        message = "the store locks objects, but the identity cannot read locks, so retention deletes nothing"
+        return warned("lock", message, remedy)
+    message = "the identity cannot read locks, so retention would hide a locked backup behind a delete marker"
+    return warned("lock", message, remedy)
 
 
 def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
@@ -125,50 +124,53 @@ def _lock(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
         )
         hint = "create a bucket with object lock, or remove objectLock from spec.backup.target"
         return failed(name, StorageError("use object lock", why, hint=hint))
-    by_itself = (
+    default_note = (
         f"; the store also locks each object by default: {facts.lock_default}" if facts.lock_default else ""
     )
     if expected.lock_days:
-        asked = f"on, and each backup is locked for {count_in_words(expected.lock_days, 'day')}"
+        state = f"on, and each backup is locked for {count_in_words(expected.lock_days, 'day')}"
         return passed(
             name,
-            f"{asked}{by_itself}; the first backup will show whether the identity has permission to lock",
+            f"{state}{default_note}; the first backup will show whether the identity has permission to lock",
         )
-    return passed(name, f"on{by_itself or ', but not used'}")
+    return passed(name, f"on{default_note or ', but not used'}")
 
 
 def _lifecycle(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "lifecycle"
     if isinstance(facts.lifecycle, UnknownFact):
         return _unseen(name, "the lifecycle rules", facts.lifecycle)
-    concerned = [rule for rule in facts.lifecycle if rule.concerns(f"{expected.prefix}/")]
-    if not concerned:
+    rules = [rule for rule in facts.lifecycle if rule.concerns(f"{expected.prefix}/")]
+    if not rules:
         return passed(name, "no lifecycle rule removes backups")
-    told = ", ".join(rule.words for rule in concerned)
-    if danger := next(_dangers(concerned, expected), None):
-        return warned(name, f"{told}: {danger[0]}", danger[1])
-    early = {rule: words for rule in concerned if (words := _too_early(rule, expected))}
-    if not early:
-        return passed(name, f"{told}: no earlier than retention would")
+    summary = ", ".join(rule.words for rule in rules)
+    if risk := next(_dangers(rules, expected), None):
+        problem, remedy = risk
+        return warned(name, f"{summary}: {problem}", remedy)
+    conflicts_by_rule = {rule: _too_early(rule, expected) for rule in rules}
+    early_rules = [rule for rule in rules if conflicts_by_rule[rule]]
+    if not early_rules:
+        return passed(name, f"{summary}: no earlier than retention would")
     remedy = (
         "set the rule to act later than retention, or remove the rule: it could delete the last good backup"
     )
-    if all(rule.archive for rule in early):
+    if all(rule.archive for rule in early_rules):
         remedy = (
             "an archived backup must be retrieved from the archive tier before a restore; keep the "
             "receipts (.json) readable"
         )
-    return passed(name, f"{told}, but {'; '.join(dict.fromkeys(chain(*early.values())))}", remedy)
+    conflicts = dict.fromkeys(chain.from_iterable(conflicts_by_rule.values()))
+    return passed(name, f"{summary}, but {'; '.join(conflicts)}", remedy)
 
 
 def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterator[tuple[str, str]]:
-    """What the rules do to the newest backups and to pinned ones, each with its remedy."""
+    """Yield a problem and its remedy for each way that the rules affect recent or pinned backups."""
     for rule in rules:
         if rule.date:
             yield "this affects even the newest backups", "use a number of days in the rule instead of a date"
         elif rule.archive and rule.days < _RECENT_DAYS:
-            hours = "restoring a recent backup would have to wait for hours"
-            yield hours, f"set the rule to archive after {_RECENT_DAYS} days or more"
+            problem = "restoring a recent backup would have to wait for hours"
+            yield problem, f"set the rule to archive after {_RECENT_DAYS} days or more"
         for backup in expected.pinned:
             until = backup.pinned_until
             if until is not None and expires(rule, backup, until) and not spares(rule, until):
@@ -176,25 +178,25 @@ def _dangers(rules: Sequence[ExpiryRule], expected: StoreExpectations) -> Iterat
 
 
 def _too_early(rule: ExpiryRule, expected: StoreExpectations) -> list[str]:
-    """The backups that a rule of the store deletes before the policy does, for each class."""
+    """Return a message for each class of backups that retention keeps longer than this lifecycle rule."""
     retention = expected.retention
     classes: list[tuple[str, str, ClassPolicy | None]] = [("", CENTURY, retention)]
     if retention is not None and retention.pre_upgrade is not None:
         classes.append((f" of the class {PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", retention.pre_upgrade))
-    found: list[str] = []
-    for whose, beginning, policy in classes:
-        if not rule.concerns(f"{expected.prefix}/{beginning}"):
+    conflicts: list[str] = []
+    for label, key_prefix, policy in classes:
+        if not rule.concerns(f"{expected.prefix}/{key_prefix}"):
             continue
-        kept = kept_days(policy)
-        if kept is None:
-            found.append(f"retention keeps backups{whose} with no age limit")
-        elif rule.days < kept:
-            found.append(f"retention keeps backups{whose} for {count_in_words(math.ceil(kept), 'day')}")
-    return found
+        days = kept_days(policy)
+        if days is None:
+            conflicts.append(f"retention keeps backups{label} with no age limit")
+        elif rule.days < days:
+            conflicts.append(f"retention keeps backups{label} for {count_in_words(math.ceil(days), 'day')}")
+    return conflicts
 
 
 def kept_days(policy: ClassPolicy | None) -> float | None:
-    """How many days the policy may keep a backup. None: no limit."""
+    """Return how many days the policy may keep a backup, or None if there is no limit."""
     if policy is None or not (policy.has_limit or policy.keep_rules):
         return None
     if policy.has_limit and policy.max_age is None:
@@ -207,16 +209,16 @@ def _uploads(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "uploads"
     if isinstance(facts.abandoned, UnknownFact):
         return _unseen(name, "the rules for unfinished uploads", facts.abandoned)
-    concerned = [rule.days for rule in facts.abandoned if rule.concerns(f"{expected.prefix}/")]
-    if not concerned:
+    rule_days = [rule.days for rule in facts.abandoned if rule.concerns(f"{expected.prefix}/")]
+    if not rule_days:
         return passed(
             name, "no lifecycle rule removes unfinished uploads; each run removes those of its own cluster"
         )
-    days = min(concerned)
-    words = f"unfinished uploads are removed after {count_in_words(days, 'day')}"
+    days = min(rule_days)
+    message = f"unfinished uploads are removed after {count_in_words(days, 'day')}"
     if days * _DAY < expected.deadline_seconds:
-        return passed(name, words, "a run can take longer than that: set the rule to remove them later")
-    return passed(name, words)
+        return passed(name, message, "a run can take longer than that: set the rule to remove them later")
+    return passed(name, message)
 
 
 def _encryption(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
@@ -232,17 +234,17 @@ def _space(facts: StoreFacts, expected: StoreExpectations) -> CheckLine:
     name = "space"
     if facts.free is None:
         return skipped(name, "the store does not report its free space")
-    words = "; ".join(part for part in (f"{size_in_words(facts.free)} free", facts.access) if part)
+    message = "; ".join(part for part in (f"{size_in_words(facts.free)} free", facts.access) if part)
     if facts.free < expected.largest:
-        needed = (
+        remedy = (
             f"the largest backup is {size_in_words(expected.largest)}: free up space, or keep fewer backups"
         )
-        return passed(name, words, needed)
-    return passed(name, words)
+        return passed(name, message, remedy)
+    return passed(name, message)
 
 
 def drops(retention: RetentionPolicy | None) -> bool:
-    """Whether the policy ever drops a backup."""
+    """Whether the retention policy ever deletes a backup."""
     if retention is None:
         return False
     policies = (retention, retention.pre_upgrade)

@@ -1,4 +1,4 @@
-"""Restore drills: which server can load a backup, the secrets to look for, and what a drill showed.
+"""Restore drills and `browse`: the choice of server, what to check in a backup, and the result.
 
-Pure decisions and values. Start with `result`.
+Pure decisions and values: nothing here starts a process. Start with `result`.
 """

@@ -28,7 +28,7 @@ class LocatedCanary(NamedTuple):
     backup: str
 
     def check(self, data: Mapping[str, Any] | None) -> None:
-        """Compare the fields that a server returned, or None. Raises CanaryError."""
+        """Raise CanaryError if the secret is missing (`data` is None), or has an unexpected digest."""
         doing = f"read the canary {self.canary.path} from the restored server"
         if data is None and self.mount.version == 2 and self.name.startswith("data/"):
             hint = "use the same path as for bao kv get, without data/"
@@ -43,9 +43,10 @@ class LocatedCanary(NamedTuple):
 
 
 def parse_canary(text: str) -> Canary:
-    """Read "PATH" or "PATH=SHA256". Raises ConfigurationError."""
+    """Parse "PATH" or "PATH=SHA256". Raises ConfigurationError."""
     path, separator, digest = text.partition("=")
-    path, digest = path.strip("/ "), digest.strip().lower()
+    path = path.strip("/ ")
+    digest = digest.strip().lower()
     if not path or (separator and not _DIGEST.fullmatch(digest)):
         hint = "use PATH, or PATH=SHA256 with 64 hexadecimal digits"
         raise ConfigurationError(
@@ -55,5 +56,5 @@ def parse_canary(text: str) -> Canary:
 
 
 def secret_digest(data: Mapping[str, Any]) -> str:
-    """SHA-256 of a secret's fields as JSON with sorted names and no spaces, as `jq -cjS` prints it."""
+    """Return the SHA-256 of a secret's fields as compact JSON with sorted keys, as `jq -cjS` prints it."""
     return sha256(msgspec.json.encode(data, order="sorted")).hexdigest()

@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from bao_backup.core.values import Value
 
-#: The name of the first step. Programs know it from the JSON, so people get another one by `step_label`.
+#: The name of the first step. Step names are part of the JSON output; `step_label` gives the display text.
 READ_STEP = "read and prove the backup"
 _STEP_LABELS = {
     READ_STEP: "read and verify the backup",
@@ -18,11 +18,11 @@ _STEP_LABELS = {
 
 
 class DrillLevel(StrEnum):
-    """How far a drill came. Each level includes those before it."""
+    """How far a drill got. Each level includes those before it."""
 
     #: A server accepted the backup and applied it. Without keys a drill ends here.
     LOADED = "Loaded"
-    #: The server was unsealed, led, held the backup's records, and served its mounts.
+    #: The server was unsealed, became leader, held the backup's records, and served its mounts.
     UNSEALED = "Unsealed"
     #: It returned every canary. Without canaries a drill ends at the level before.
     ANSWERED = "Answered"
@@ -38,7 +38,7 @@ class DrillStep(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 def step_label(name: str) -> str:
-    """The name of a step, as progress and the summary show it."""
+    """Return the display text of a step, for progress messages and the summary."""
     return _STEP_LABELS.get(name, name)
 
 
@@ -59,12 +59,12 @@ class DrillResult(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: Records of the backup, and those that the restored server held unchanged; 0 at the level Loaded.
     records: int = 0
     records_held: int = 0
-    #: Secret engines and auth methods of the backup, and those that answered; 0 at the level Loaded.
+    #: Secret engines and auth methods of the backup, and those that responded; 0 at the level Loaded.
     mounts: int = 0
     mounts_answered: int = 0
     #: The paths of the secrets that it returned as expected. Never their values or digests.
     canaries: tuple[str, ...] = ()
-    #: What the drill left out, and why.
+    #: What the drill skipped, and why.
     not_checked: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
 

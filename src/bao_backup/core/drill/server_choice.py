@@ -1,4 +1,4 @@
-"""Decides which server program drills a backup, and whether its failure speaks against the backup."""
+"""Decides which server program may drill a backup, and whether its failure is evidence against the backup."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ class Release(Value, frozen=True, kw_only=True):
     """A product and its version. Each is empty if it is unknown."""
 
     product: str
-    #: As "2.7.2".
+    #: Such as "2.7.2".
     version: str
 
     def __str__(self) -> str:
-        """As "OpenBao 2.7.2"."""
+        """Format as "OpenBao 2.7.2"."""
         return f"{self.product or 'an unknown product'} {self.version or 'of an unknown version'}"
 
     def is_other_product(self, other: Release) -> bool:
@@ -31,22 +31,26 @@ class ServerProgram(Release, frozen=True, kw_only=True):
 
 
 def release_of(inventory: Inventory, receipt_version: str = "") -> Release:
-    """The server that made a backup. Older releases of OpenBao write "2.0.0" into their data."""
+    """Return the release of the server that created a backup.
+
+    The higher of the two versions counts, since older releases of OpenBao write "2.0.0" into their data.
+    """
     version = max(receipt_version.removeprefix("v"), inventory.server_version, key=version_order)
     return Release(product=product_of_backup(inventory, version), version=version)
 
 
 def can_load(server_version: str, backup_version: str) -> bool:
-    """Whether a server can become active with the data of its own product: its series must not be older.
+    """Whether a server can load a backup of the same product: its release series must not be older.
 
-    An unknown version excludes nothing: the drill itself finds out.
+    An unknown version is accepted: the drill itself finds out.
     """
-    server, backup = version_order(server_version), version_order(backup_version)
+    server = version_order(server_version)
+    backup = version_order(backup_version)
     return not server or not backup or server[:2] >= backup[:2]
 
 
 def fits(server: Release, backup: Release, *, named: bool) -> bool:
-    """Whether the server may drill the backup. Only one that was `named` may be of the other product."""
+    """Whether the server may drill the backup. The other product may only if the user chose it explicitly."""
     return named if server.is_other_product(backup) else can_load(server.version, backup.version)
 
 
@@ -55,6 +59,8 @@ def is_peer(server: Release, backup: Release) -> bool:
 
     Only such a server must accept the data. Any other may fail for reasons of its own.
     """
-    ours, theirs = version_order(server.version), version_order(backup.version)
+    server_series = version_order(server.version)[:2]
+    backup_series = version_order(backup.version)[:2]
+    same_series = bool(server_series) and server_series == backup_series
     same_edition = ("+ent" in server.version) == ("+ent" in backup.version)
-    return server.product == backup.product and bool(ours) and ours[:2] == theirs[:2] and same_edition
+    return server.product == backup.product and same_series and same_edition

@@ -1,4 +1,4 @@
-"""What a drill must know of a backup: the mounts to ask, and what its server cannot have."""
+"""Surveys a backup for a drill: the mounts to query, and the features that an isolated server cannot run."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _PLUGINS = b"core/plugin-catalog/"
 _NAMESPACES = b"core/namespaces/"
 #: Vault 2 mounts it by itself, and nobody can remove it before a migration.
 _ONLY_IN_VAULT = "agent_registry"
-#: A message names at most so many paths.
+#: A message lists at most this many mounts.
 _NAMED = 20
 
 
@@ -36,7 +36,10 @@ class _Namespace(msgspec.Struct):
 
 
 class Survey:
-    """Collects from the records of a backup. Malformed ones are left to the server."""
+    """Collects mounts, namespaces, plugins, quotas and audit devices from the records of a backup.
+
+    Malformed records are left for the server to handle.
+    """
 
     def __init__(self, keyrings: Keyrings) -> None:
         self.tables = MountCollector()
@@ -51,7 +54,7 @@ class Survey:
         self._audit_devices = self._quotas = self._unknown_mounts = 0
 
     def take(self, path: bytes, value: bytes) -> None:
-        """Take a record as it is stored."""
+        """Inspect one record. `value` is as stored, not yet decrypted."""
         if path.startswith(b"logical/"):  # nearly all records
             return
         prefix = namespace_prefix(path)
@@ -62,23 +65,27 @@ class Survey:
             self.left_out.append(path)
             self._quotas += 1
         elif name.startswith(_PLUGINS):  # NAME, TYPE/NAME or TYPE/NAME/VERSION
-            self.plugins.add(name[len(_PLUGINS) :].decode("utf-8", "replace").split("/")[:2][-1])
+            segments = name[len(_PLUGINS) :].decode("utf-8", "replace").split("/")
+            self.plugins.add(segments[1] if len(segments) > 1 else segments[0])
         elif name in _AUDIT_TABLES or self.tables.wants(path):
             self._read(path, name, self._keyrings.decrypt(path, value))
 
     def _read(self, path: bytes, name: bytes, text: bytes | None) -> None:
+        """Parse an audit table, a mount or a namespace, if the record could be decrypted."""
         if text is None:
             return
         with suppress(ValueError, RecursionError):
             if name in _AUDIT_TABLES:
                 devices = msgspec.json.decode(decompress(text), type=_AuditTable).entries or []
                 self._audit_devices += len(devices)
-                self.left_out += [path] if devices else []
+                if devices:
+                    self.left_out.append(path)
                 return
             self._unknown_mounts += self.tables.take(path, text)
             if name.startswith(_NAMESPACES):
                 namespace = msgspec.json.decode(decompress(text), type=_Namespace)
-                self.locked += [namespace.path] if namespace.unlock_key else []
+                if namespace.unlock_key:
+                    self.locked.append(namespace.path)
 
     @property
     def mounts(self) -> tuple[Mount, ...]:
@@ -87,11 +94,11 @@ class Survey:
 
     @property
     def sealed_namespaces(self) -> list[str]:
-        """The paths of the namespaces whose keys were not given. They hide those below them."""
+        """The paths of the namespaces whose keys were not provided. Their children are not visible."""
         return sorted(path for path, folder in self.tables.namespaces.items() if folder in self._sealed)
 
     def not_checked(self) -> list[str]:
-        """What the drill leaves out before it starts a server, for people."""
+        """Return notes on what the drill will skip, as far as that is known before a server starts."""
         notes = [
             f"the sealed namespace {path}: pass its keys with --namespace-keys"
             for path in self.sealed_namespaces
@@ -109,32 +116,37 @@ class Survey:
         return notes
 
     def not_served(self) -> list[str]:
-        """What somebody who browses the backup will miss."""
+        """Return notes on what will be unavailable when browsing the backup."""
         plugins = [mount for mount in self.mounts if mount.external or mount.type in self.plugins]
         counts = {"audit device": self._audit_devices, "quota": self._quotas}
-        return [
-            *(f"the sealed namespace {path}: pass --namespace-keys" for path in self.sealed_namespaces),
-            *([f"the mounts of external plugins: {_names(plugins)}"] if plugins else []),
-            *(count_in_words(count, what) for what, count in counts.items() if count),
-        ]
+        notes = [f"the sealed namespace {path}: pass --namespace-keys" for path in self.sealed_namespaces]
+        if plugins:
+            notes.append(f"the mounts of external plugins: {_names(plugins)}")
+        notes += [count_in_words(count, noun) for noun, count in counts.items() if count]
+        return notes
 
     def judge_mounts(self, refusals: Mapping[Mount, str], server: str) -> list[str]:
-        """Notes on the mounts that a drill's server cannot serve. Raises MountsNotServedError for others.
+        """Return notes on the mounts that are expected to fail. Raises MountsNotServedError for any other.
 
-        `refusals`: what the `server` answered for each mount that it does not serve.
+        `errors` has the error message of each mount that `server` does not serve.
         """
         external = [mount for mount in refusals if mount.external or mount.type in self.plugins]
-        own = [mount for mount in refusals if mount.type == _ONLY_IN_VAULT]
-        failed = [mount for mount in refusals if mount not in {*external, *own}]
+        vault_only = [mount for mount in refusals if mount.type == _ONLY_IN_VAULT]
+        failed = [mount for mount in refusals if mount not in {*external, *vault_only}]
         if failed:
             why = f"{server} does not serve {len(failed)} of {len(self.mounts)} mounts: {_names(failed)}"
-            why += f"; external plugins, not checked: {_names(external)}" if external else ""
-            details = "\n".join(f"{_names([mount])}: {answer}" for mount, answer in refusals.items())
+            if external:
+                why += f"; external plugins, not checked: {_names(external)}"
+            details = "\n".join(f"{_names([mount])}: {message}" for mount, message in refusals.items())
             raise MountsNotServedError("query every mount of the backup", why, details=details)
-        notes = [f"{_names(external)}: drills do not run external plugins"] if external else []
-        return notes + ([f"{_names(own)}: built into Vault 2, but not into {server}"] if own else [])
+        notes = []
+        if external:
+            notes.append(f"{_names(external)}: drills do not run external plugins")
+        if vault_only:
+            notes.append(f"{_names(vault_only)}: built into Vault 2, but not into {server}")
+        return notes
 
 
 def _names(mounts: list[Mount]) -> str:
-    named = ", ".join(f"{mount.full_path} ({mount.type})" for mount in mounts[:_NAMED])
-    return named if len(mounts) <= _NAMED else f"{named} and {len(mounts) - _NAMED} more"
+    listing = ", ".join(f"{mount.full_path} ({mount.type})" for mount in mounts[:_NAMED])
+    return listing if len(mounts) <= _NAMED else f"{listing} and {len(mounts) - _NAMED} more"

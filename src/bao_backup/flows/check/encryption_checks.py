@@ -1,6 +1,6 @@
-"""The lines of a check about encryption before the upload. Where nothing is encrypted, there are none.
+"""Checks the age encryption of backups: the target's recipients, and the identities that decrypt them.
 
-Tries identities for a check: on a probe for each recipient, and on the beginning of stored backups.
+Identities are tested on a probe for each recipient, and on the beginning of stored backups.
 """
 
 from __future__ import annotations
@@ -38,36 +38,41 @@ _BEGINNING_BYTES = MAX_HEADER_BYTES + 65 * 1024
 
 
 def judge_recipients(recipients: Sequence[str], backups: Sequence[StoredBackup]) -> Iterator[CheckLine]:
-    """Whether new backups are encrypted, and what follows from that. `backups` are newest first."""
-    good = [each for each in backups if each.good]
-    plain = sum(not is_encrypted(each.key) for each in good)
+    """Report whether new backups are encrypted, and whether stored ones differ in that.
+
+    `backups` are newest first. Yields nothing for a target that does not use encryption.
+    """
+    good_backups = [backup for backup in backups if backup.good]
+    plain_count = sum(not is_encrypted(backup.key) for backup in good_backups)
     if not recipients:
-        if good and is_encrypted(good[0].key):
-            words = (
+        if good_backups and is_encrypted(good_backups[0].key):
+            message = (
                 "the newest backup in this target is encrypted, but a new one would be stored in plaintext"
             )
-            yield warned("recipients", words, "set encryption.recipients in the target, or give --encrypt-to")
+            yield warned(
+                "recipients", message, "set encryption.recipients in the target, or give --encrypt-to"
+            )
         return
-    words = f"backups are encrypted to {count_in_words(len(recipients), 'recipient')}"
-    remedies = ["add a second recipient: if the only identity is lost, so is every backup"] * (
-        len(recipients) == 1
-    )
-    if plain:
-        words += f"; {plain} stored in plaintext will remain unencrypted"
+    message = f"backups are encrypted to {count_in_words(len(recipients), 'recipient')}"
+    remedies = []
+    if len(recipients) == 1:
+        remedies.append("add a second recipient: if the only identity is lost, so is every backup")
+    if plain_count:
+        message += f"; {plain_count} stored in plaintext will remain unencrypted"
         remedies.append(_ON_CHANGE)
-    yield passed("recipients", words, "; ".join(remedies))
+    yield passed("recipients", message, "; ".join(remedies))
 
 
 def try_identities(
     recipients: Sequence[str], other_targets: Mapping[str, Sequence[str]], listed: Listed, context: RunContext
 ) -> Iterator[CheckLine]:
-    """The lines for the identities of the context. `other_targets` has the recipients of each."""
+    """Test the context's identities, and yield their lines. `other_targets` maps names to recipients."""
     keys = _newest_and_oldest(listed)
     if not recipients and not keys:
         yield skipped("identity", "this target has no recipients, and no encrypted backup was found")
         return
     try:
-        beginnings = {key: _beginning_of(listed[0], key) for key in keys} if listed else {}
+        heads = {key: _beginning_of(listed[0], key) for key in keys} if listed else {}
     except StorageError as error:
         yield failed("identity", error)
         return
@@ -75,8 +80,12 @@ def try_identities(
         IdentityTrial(
             name=identity.name,
             recipients=tuple(recipient for recipient in recipients if can_decrypt([identity], [recipient])),
-            backup=next((key for key in keys if _opens(identity, beginnings[key])), ""),
-            other_targets=tuple(name for name, to in other_targets.items() if can_decrypt([identity], to)),
+            backup=next((key for key in keys if _opens(identity, heads[key])), ""),
+            other_targets=tuple(
+                name
+                for name, their_recipients in other_targets.items()
+                if can_decrypt([identity], their_recipients)
+            ),
             problems=identity.problems,
             hint=identity.hint,
         )
@@ -91,7 +100,11 @@ def try_identities(
 def _with_newest_unopened(
     lines: list[CheckLine], store: Store, key: str, context: RunContext
 ) -> list[CheckLine]:
-    """A restore of `latest` would fail, so the check does. The one reader tells damage from a wrong key."""
+    """Return the lines, with a failure for the newest backup, which no identity decrypted.
+
+    A restore of `latest` would fail, so the check does, too. The error comes from the regular reader, which
+    distinguishes damage from a wrong key.
+    """
     try:
         with closing(read_chunks(open_source(store, store.head(key), context))) as chunks:
             next(chunks, None)
@@ -108,22 +121,26 @@ def _with_newest_unopened(
 def try_drill_identities(
     identities: Sequence[object], recipients: Sequence[str], listed: Listed
 ) -> CheckLine:
-    """The line for the identities of a manager's drills. Raises IdentityError and StorageError."""
-    doing, hint = (
-        "drill encrypted backups",
-        "put a recipient's private key in the Secret that identitySecretRef names",
-    )
+    """Check that a manager's drills can decrypt the backups. Raises IdentityError and StorageError."""
+    doing = "drill encrypted backups"
+    hint = "put a recipient's private key in the Secret that identitySecretRef names"
     if recipients and not can_decrypt(identities, recipients):
         raise none_fits(doing, "no drill identity matches a recipient", identities, hint)
-    for key in _newest_and_oldest(listed)[:1]:
-        beginning = _beginning_of(listed[0], key) if listed else b""
-        if not any(_opens(identity, beginning) for identity in as_identities(identities)):
-            raise none_fits(doing, f"no drill identity decrypts {key}", identities, hint)
+    keys = _newest_and_oldest(listed)
+    if listed and keys:
+        store, _ = listed
+        newest = keys[0]
+        head = _beginning_of(store, newest)
+        if not any(_opens(identity, head) for identity in as_identities(identities)):
+            raise none_fits(doing, f"no drill identity decrypts {newest}", identities, hint)
     return passed("drill identity", "the drill identities decrypt the target's backups")
 
 
 def _newest_and_oldest(listed: Listed) -> list[str]:
-    """The keys of those encrypted backups. After a rotation, the former identity opens the oldest."""
+    """Return the keys of the newest and the oldest good, encrypted backup that is not archived.
+
+    After a key rotation, the previous identity opens the oldest.
+    """
     backups = listed[1] if listed else ()
     keys = [
         backup.key for backup in backups if backup.good and is_encrypted(backup.key) and not backup.archived

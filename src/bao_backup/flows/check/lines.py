@@ -21,7 +21,7 @@ class CheckLines:
         self.all.append(line)
 
     def attempt(self, name: str, act: Callable[[], CheckLine]) -> BaoBackupError | None:
-        """Add the line that `act` returns, or a failed line for its error. Returns the error.
+        """Add the line that `check` returns, or a failed line for its error. Returns the error.
 
         Raises InterruptedRunError if the check was interrupted.
         """
@@ -37,5 +37,5 @@ class CheckLines:
         return None
 
     def skip(self, names: Iterable[str], why: str) -> None:
-        """Add lines for tests that are skipped."""
+        """Add a skipped line for each name."""
         self.all += [skipped(name, why) for name in names]

@@ -45,12 +45,12 @@ class CheckOrder(Value, frozen=True, kw_only=True):
     number: int
     #: How long to wait for a leader, in seconds.
     leader_wait: float = 0.0
-    #: How runs log in; None: nothing names a server here.
+    #: How runs log in. None if no server is configured.
     method: AuthMethod | None = None
     #: None: unknown.
     schedule: Schedule | None = None
     suspended: bool = False
-    #: When the store's credentials and the signing key end.
+    #: When the store's credentials and the signing key expire.
     expiries: tuple[Expiry, ...] = ()
     #: The public keys that the target encrypts to.
     recipients: tuple[str, ...] = ()
@@ -61,13 +61,13 @@ class CheckOrder(Value, frozen=True, kw_only=True):
 
 
 class CheckFlow:
-    """One check.
+    """Runs one configuration check.
 
     Args:
         order: what to check.
         connect: connects to the server. Raises BaoBackupError. None: no server is configured.
         open_store: opens the store. Raises BaoBackupError.
-        open_copies: the same for the second target, which copies go to. None: there is none.
+        open_copies: the same for the secondary target, which copies go to. None: there is none.
         context: the context of the run.
         try_isolation: isolates as a drill does. Raises BaoBackupError. None: no drill runs here.
         drill_identities: reads the identities of the drills. Raises BaoBackupError. None: they have none.
@@ -105,13 +105,15 @@ class CheckFlow:
     @property
     def report(self) -> CheckReport:
         """The lines so far."""
-        order = self._order
-        expiries = earliest_first(self._server.expiries + order.expiries)
-        lines = with_expiries(self._lines.all, expiries, order.schedule, self._context.clock.now())
-        return CheckReport(namespace=order.namespace, name=order.name, lines=tuple(lines), expiries=expiries)
+        request = self._order
+        expiries = earliest_first(self._server.expiries + request.expiries)
+        lines = with_expiries(self._lines.all, expiries, request.schedule, self._context.clock.now())
+        return CheckReport(
+            namespace=request.namespace, name=request.name, lines=tuple(lines), expiries=expiries
+        )
 
     def run(self) -> CheckReport:
-        """Try everything. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""
+        """Run all checks. Raises InterruptedRunError after cleaning up; `report` has the lines so far."""
         self._server.run()
         self._store.run()
         self._look_for_unmanaged()
@@ -129,39 +131,44 @@ class CheckFlow:
         if self._store.listed is None:
             return
         self._context.cancellation.raise_if_cancelled()
-        (store, backups), prefix = self._store.listed, self._order.expected.prefix
+        store, backups = self._store.listed
+        prefix = self._order.expected.prefix
         try:
-            found = find_unmanaged(store, prefix, backups, self._server.cluster_id, self._trusted)
+            problems = find_unmanaged(store, prefix, backups, self._server.cluster_id, self._trusted)
         except StorageError as error:
             self._lines.skip(("unmanaged",), f"earlier backups were not checked: {error.why}")
             return
-        if found:
-            words, remedies = ("; ".join(texts) for texts in zip(*found, strict=True))
-            self._lines.add(warned("unmanaged", words, remedies))
+        if problems:
+            messages, remedies = zip(*problems, strict=True)
+            self._lines.add(warned("unmanaged", "; ".join(messages), "; ".join(remedies)))
 
     def _try_encryption(self) -> None:
-        recipients, listed = self._order.recipients, self._store.listed
-        for line in judge_recipients(recipients, listed[1] if listed else ()):
+        recipients = self._order.recipients
+        listing = self._store.listed
+        for line in judge_recipients(recipients, listing[1] if listing else ()):
             self._lines.add(line)
         if self._context.identities:
-            for line in try_identities(recipients, self._order.other_recipients, listed, self._context):
+            for line in try_identities(recipients, self._order.other_recipients, listing, self._context):
                 self._lines.add(line)
 
     def _try_drill_identities(self) -> None:
-        """A manager's drills have only what the document gives them, whatever --identity says here."""
-        order, listed, read = self._order, self._store.listed, self._drill_identities
-        newest = next((backup for backup in (listed[1] if listed else ()) if backup.good), None)
-        if not order.is_primary or not (order.recipients or (newest and is_encrypted(newest.key))):
+        """Check the identities that the document gives to drills. A manager's drills never get --identity."""
+        request = self._order
+        listing = self._store.listed
+        read_identities = self._drill_identities
+        backups = listing[1] if listing else ()
+        newest = next((backup for backup in backups if backup.good), None)
+        if not request.is_primary or not (request.recipients or (newest and is_encrypted(newest.key))):
             return
-        if read is None:
-            self._lines.add(drill_without_identity(f"{order.namespace}/{order.name}"))
+        if read_identities is None:
+            self._lines.add(drill_without_identity(f"{request.namespace}/{request.name}"))
         else:
             self._lines.attempt(
-                "drill identity", lambda: try_drill_identities(read(), order.recipients, listed)
+                "drill identity", lambda: try_drill_identities(read_identities(), request.recipients, listing)
             )
 
     def _try_copies(self, open_store: Callable[[], Store]) -> CheckLine:
-        """Try the second target as the first one. It keeps its copies by rules of its own."""
+        """Check the secondary target like the primary one, except for retention: it has its own rules."""
         lines = CheckLines(self._context.cancellation)
         expected = StoreExpectations(prefix=self._order.expected.prefix)
         StoreCheck(lines, open_store, expected, self._order.number, self._context.clock).run()
@@ -172,7 +179,7 @@ class CheckFlow:
 
 
 def _judge_isolation(attempt: Callable[[], None]) -> CheckLine:
-    """A failure is a warning: backups do not need it."""
+    """Check that drills can isolate a server. A failure only warns, since backups do not need that."""
     try:
         attempt()
     except BaoBackupError as error:

@@ -32,14 +32,14 @@ from bao_backup.ports import Bao
 
 #: Seconds between the first attempts to find a leader.
 PAUSE = 1.0
-#: The lines, in their order.
+#: The names of the server's lines, in order.
 NAMES = ("leader", "serverClock", "login", "snapshot", "seal", "nodes", "revoke")
 #: The maximum number of bytes to read of a snapshot. The seal's key is near its beginning.
 ENOUGH = 8 << 20
 
 
 class SnapshotBeginning(NamedTuple):
-    """The facts in the first bytes of a snapshot."""
+    """What a check learns from the first bytes of a snapshot."""
 
     #: The names of the seal's keys.
     seal_keys: tuple[str, ...]
@@ -65,31 +65,31 @@ class ServerCheck:
         self._leader_wait = leader_wait
         self._method = method
         self._context = context
-        #: When its certificates and its token end, after `run`.
+        #: When its certificates and its token expire, after `run`.
         self.expiries: tuple[Expiry, ...] = ()
         #: The id of its cluster, after `run`. Empty: unknown.
         self.cluster_id = ""
 
     def run(self) -> None:
-        """Add all of its lines. Raises InterruptedRunError."""
+        """Run the server checks, and add their lines. Raises InterruptedRunError."""
         if self._connect is None:
             self._lines.skip(NAMES, "no server is configured: set one in a document or with BAO_ADDR")
             return
-        found: list[tuple[Bao, Leader]] = []
+        connections: list[tuple[Bao, Leader]] = []
         connect = self._connect
 
-        def find() -> CheckLine:
+        def check_leader() -> CheckLine:
             bao = connect()
             leader = self._find_leader(bao)
-            found.append((bao, leader))
+            connections.append((bao, leader))
             version = f", version {leader.version}" if leader.version else ""
             return passed("leader", f"{leader.address}{version}")
 
-        self._lines.attempt("leader", find)
-        if not found:
+        self._lines.attempt("leader", check_leader)
+        if not connections:
             self._lines.skip(NAMES[1:], "requires a leader")
             return
-        ((bao, leader),) = found
+        ((bao, leader),) = connections
         self.cluster_id = leader.cluster_id
         self._lines.attempt("serverClock", lambda: self._compare_clocks(bao, leader))
         self._try_login(bao, leader)
@@ -102,12 +102,14 @@ class ServerCheck:
 
     def _compare_clocks(self, bao: Bao, leader: Leader) -> CheckLine:
         before = self._context.clock.now()
-        theirs = bao.server_time(leader)
+        server_time = bao.server_time(leader)
         return judge_server_clock(
-            None if theirs is None else clock_offset(before, theirs, self._context.clock.now())
+            None if server_time is None else clock_offset(before, server_time, self._context.clock.now())
         )
 
     def _try_login(self, bao: Bao, leader: Leader) -> None:
+        """Log in, check the snapshot, the seal and the nodes, and revoke the token."""
+
         def login() -> CheckLine:
             bao.login(leader)
             if self._method is AuthMethod.TOKEN:
@@ -128,24 +130,26 @@ class ServerCheck:
             self._lines.add(self._revoke(bao, leader))
 
     def _try_snapshot(self, bao: Bao, leader: Leader) -> None:
-        """Begin a snapshot: only this proves that login, policy and seal work."""
-        found: list[SnapshotBeginning] = []
+        """Start a snapshot: only that shows that the login, the policy and the seal work."""
+        samples: list[SnapshotBeginning] = []
 
-        def begin() -> CheckLine:
-            found.append(self._read_beginning(bao, leader))
-            return judge_rights(bao.capabilities(leader, [SNAPSHOT_PATH]), found[0].leader_check)
+        def check_snapshot() -> CheckLine:
+            samples.append(self._read_beginning(bao, leader))
+            return judge_rights(bao.capabilities(leader, [SNAPSHOT_PATH]), samples[0].leader_check)
 
-        def name_seal() -> CheckLine:
-            return judge_seal(bao.seal(leader), found[0].seal_keys, whole=found[0].whole)
+        def check_seal() -> CheckLine:
+            return judge_seal(bao.seal(leader), samples[0].seal_keys, whole=samples[0].whole)
 
-        self._lines.attempt("snapshot", begin)
-        if found:
-            self._lines.attempt("seal", name_seal)
+        self._lines.attempt("snapshot", check_snapshot)
+        if samples:
+            self._lines.attempt("seal", check_seal)
         else:
             self._lines.skip(("seal",), "requires the beginning of a snapshot")
 
     def _read_beginning(self, bao: Bao, leader: Leader) -> SnapshotBeginning:
-        cancellation, reader = self._context.cancellation, ArchiveReader()
+        """Read a snapshot until it ends or reaches `MAX_SNAPSHOT_BYTES`, and store nothing."""
+        cancellation = self._context.cancellation
+        reader = ArchiveReader()
         try:
             with cancellation.closing(bao.interrupt):
                 stream = bao.snapshot(leader)

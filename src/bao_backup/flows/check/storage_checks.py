@@ -1,4 +1,4 @@
-"""Tests the store for a check, with probes beside the backups, and reads the store's facts."""
+"""Tests the store for a check: writes probe objects next to the backups, and reads the store's settings."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ from bao_backup.flows.check.lines import CheckLines
 from bao_backup.flows.retention.plan import check_deleted
 from bao_backup.ports import Clock, Store
 
-#: The number of new receipts that are read to identify the backups' cluster.
+#: How many of the newest receipts are read to identify the backups' cluster.
 RECEIPTS_READ = 5
 #: The lines that need the probe, and all lines, in order.
 OF_PROBE = ("createOnly", "stream", "describe", "read")
 NAMES = ("write", *OF_PROBE, "list", "delete", "storeClock", *FACTS)
 _LIMIT = "if the same run starts twice at the same moment, one could overwrite the other's receipt"
 _READ_BACK = "each backup is read back after the upload, which costs time and bandwidth"
-#: After one of these errors, the store responds, so other tests continue.
+#: These errors show that the store responds, so the other checks continue.
 _ANSWERS = (StorageDeniedError, StorageFullError, StorageKeyError)
 
 
 def _is_answer(error: BaoBackupError) -> bool:
-    """Whether the error is an answer to this one request, such as a 400 or 501 for an unsupported option."""
+    """Whether the store rejected only this request, such as with a 400 or 501 for an unsupported option."""
     return type(error) is StorageError or isinstance(error, _ANSWERS)
 
 
@@ -79,7 +79,7 @@ class StoreCheck:
         self.listed: tuple[Store, tuple[StoredBackup, ...]] | None = None
 
     def run(self) -> None:
-        """Add all of its lines. Raises InterruptedRunError, after the probes are gone."""
+        """Run the store checks, and add their lines. Raises InterruptedRunError after deleting the probes."""
         opened: list[Store] = []
 
         def write() -> CheckLine:
@@ -121,11 +121,11 @@ class StoreCheck:
     def _try_facts(self, store: Store) -> None:
         lines: list[CheckLine] = []
 
-        def ask() -> CheckLine:
+        def read_facts() -> CheckLine:
             lines.extend(judge_facts(store.describe(), self._expected))
             return lines[0]
 
-        if self._lines.attempt(FACTS[0], ask) is not None:
+        if self._lines.attempt(FACTS[0], read_facts) is not None:
             self._lines.skip(FACTS[1:], "requires a store that reports its settings")
             return
         for line in lines[1:]:
@@ -135,7 +135,7 @@ class StoreCheck:
 
     def _write(self, store: Store) -> CheckLine:
         before = self._clock.now()
-        self._there.append(self._key)  # before the request, because its answer may be lost
+        self._there.append(self._key)  # before the request, because its response may be lost
         try:
             probe = store.create(self._key, PROBE)
         except StorageDeniedError:
@@ -172,12 +172,12 @@ class StoreCheck:
         if stored.size != len(PROBE):
             why = f"{stored.size} bytes stored, {len(PROBE)} sent"
             raise StoredDiffersError(f"verify the size of {store.location}/{self._key}", why)
-        words = "the stored size matches the upload"
+        message = "the stored size matches the upload"
         if self._streamed is not None:
             etags = {self._streamed.etag, store.head(self._stream).etag} - {None}
             if len(etags) > 1:
-                return passed("describe", f"{words}; the ETag changes after an upload", _READ_BACK)
-        return passed("describe", words)
+                return passed("describe", f"{message}; the ETag changes after an upload", _READ_BACK)
+        return passed("describe", message)
 
     def _get(self, store: Store) -> CheckLine:
         for key in self._sent:
@@ -188,14 +188,15 @@ class StoreCheck:
         return passed("read", "the content matches the upload")
 
     def _list(self, store: Store, *, wrote: bool) -> CheckLine:
+        """List the backups, and fail if any are lost. Also keeps the listing, and deletes stale probes."""
         prefix = self._expected.prefix
-        found = list(store.list(prefix))
-        if wrote and self._key not in {stored.key for stored in found}:
+        objects = list(store.list(prefix))
+        if wrote and self._key not in {stored.key for stored in objects}:
             why = "the object that was just written is missing from the listing"
             raise StorageError(
                 f"list {store.location}/{prefix}", why, hint="use a store that lists new objects immediately"
             )
-        backups = catalogue(found, prefix)
+        backups = catalogue(objects, prefix)
         self.listed = store, backups
         if self._expected.earlier and not backups:
             raise missing(store, prefix, self._expected.earlier)
@@ -204,8 +205,12 @@ class StoreCheck:
         pinned = tuple(backup for backup in backups if backup.pinned_until and backup.pinned_until > now)
         self._expected = replace(self._expected, largest=largest, pinned=pinned)
         self._check_missing_object(store)
-        swept = self._sweep(store, found)
-        left = f"; removed {count_in_words(swept, 'test object')} left by interrupted checks" if swept else ""
+        deleted = self._sweep(store, objects)
+        note = (
+            f"; removed {count_in_words(deleted, 'test object')} left by interrupted checks"
+            if deleted
+            else ""
+        )
         lost = [backup.key for backup in backups if backup.lost]
         if lost:
             count = count_in_words(len(lost), "backup")
@@ -217,30 +222,35 @@ class StoreCheck:
             raise StorageError(f"list {store.location}/{prefix}", why, hint=hint)
         return passed(
             "list",
-            f"{count_in_words(len(backups), 'backup')} found{left}",
+            f"{count_in_words(len(backups), 'backup')} found{note}",
             describe_sharing(store, [backup for backup in backups if backup.good][:RECEIPTS_READ]),
         )
 
     def _check_missing_object(self, store: Store) -> None:
-        """Look for a missing object. Runs do that, so the store must report it as missing."""
+        """Request an object that does not exist. Runs do that, so the store must report it as missing."""
         with suppress(ObjectNotFoundError):
             store.head(f"{self._key}-missing")
 
     def _sweep(self, store: Store, found: list[Stored]) -> int:
-        """Remove the probes of checks that were killed; by the store's own clock."""
-        own = [stored.modified for stored in found if stored.key == self._key]
-        dead = [
+        """Delete the probes of killed checks, and return how many. Their age is by the store's clock."""
+        store_now = next((stored.modified for stored in found if stored.key == self._key), None)
+        if store_now is None:
+            return 0
+        stale = [
             stored.key
             for stored in found
-            if own and is_probe(stored.key, self._expected.prefix) and own[0] - stored.modified > DEAD_AFTER
+            if is_probe(stored.key, self._expected.prefix) and store_now - stored.modified > DEAD_AFTER
         ]
-        return len(dead) - len(store.delete_many(dead)) if dead else 0
+        if not stale:
+            return 0
+        failures = store.delete_many(stale)
+        return len(stale) - len(failures)
 
     def _modified(self, store: Store) -> datetime | None:
         try:
             return store.head(self._key).modified
         except BaoBackupError:
-            return None  # the previous line reports it
+            return None  # the "describe" line reports this error
 
     def _delete(self, store: Store) -> CheckLine:
         try:
@@ -249,17 +259,17 @@ class StoreCheck:
                 check_deleted(store, key)
                 self._there.remove(key)
         except ObjectLockedError as error:
-            words = f"the test object remains until its lock expires: {error.why}"
+            message = f"the test object remains until its lock expires: {error.why}"
             return not_permitted(
-                "delete", words, "no action is needed: a later check will remove the test object"
+                "delete", message, "no action is needed: a later check will remove the test object"
             )
         except StorageDeniedError as error:
             if drops(self._expected.retention):
                 return failed("delete", error)
-            words = f"{error.summary}; the test object remains, but nothing else needs deleting here"
+            message = f"{error.summary}; the test object remains, but nothing else needs deleting here"
             return not_permitted(
                 "delete",
-                words,
+                message,
                 f"delete permission is needed only for retention; to use retention, {error.hint}",
             )
         self._expected = replace(self._expected, may_delete=True)

@@ -1,1 +1,1 @@
-"""Restores a backup into an isolated server, and checks the server's data. Start with `run`."""
+"""Restores a backup into an isolated server, to check its data or to browse it. Start with `run`."""

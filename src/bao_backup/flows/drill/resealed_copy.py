@@ -1,4 +1,4 @@
-"""Makes the copy of a backup that a drill restores: with the drill's own keys, and fit for its server."""
+"""Builds the copy that a drill restores: resealed with temporary keys, without audit devices and quotas."""
 
 from __future__ import annotations
 
@@ -25,9 +25,9 @@ MORE_ROOM = (
 class DrillKeys(NamedTuple):
     """The keys for a drill beyond the level Loaded."""
 
-    #: The backup, open.
+    #: The backup's open barrier.
     unsealed: Unsealed
-    #: Makes a seal with one new key that only the drill has.
+    #: Creates a seal with one new key that only the drill has.
     new_seal: Callable[[], ShamirSeal]
 
 
@@ -52,25 +52,28 @@ def prepare_copy(source: SnapshotSource, keys: DrillKeys) -> PreparedCopy:
     for batch in SnapshotReading(source):
         for path, value in batch:
             survey.take(path, value)
-    changed: dict[bytes, bytes | None] = dict.fromkeys(survey.left_out)
-    keyrings, namespace_keys = {"": unsealed.keyrings.root}, {}
+    overrides: dict[bytes, bytes | None] = dict.fromkeys(survey.left_out)
+    keyrings = {"": unsealed.keyrings.root}
+    namespace_keys = {}
     for name, namespace in unsealed.namespaces.items():
-        text = namespace.seal_key.decrypt(namespace.barrier.blobs)
-        if text is None:
+        plaintext = namespace.seal_key.decrypt(namespace.barrier.blobs)
+        if plaintext is None:
             raise KeysRefusedError(f"open the namespace {name}", "the namespace's key no longer opens it")
-        parent = keyrings[max((above for above in keyrings if name.startswith(above)), key=len)]
+        ancestors = [ancestor for ancestor in keyrings if name.startswith(ancestor)]
+        parent = keyrings[max(ancestors, key=len)]
         seal = keys.new_seal()
-        changed |= seal.replace_namespace_records(namespace.barrier, text, namespace.keyring, parent)
-        keyrings[name], namespace_keys[name] = namespace.keyring, seal.shares[0]
+        overrides |= seal.replace_namespace_records(namespace.barrier, plaintext, namespace.keyring, parent)
+        keyrings[name] = namespace.keyring
+        namespace_keys[name] = seal.shares[0]
     seal = keys.new_seal()
-    return PreparedCopy(reseal(source, unsealed, seal, changed), survey, seal.shares[0], namespace_keys)
+    return PreparedCopy(reseal(source, unsealed, seal, overrides), survey, seal.shares[0], namespace_keys)
 
 
 class SnapshotCopy:
     """A snapshot in a temporary file, which can be read several times."""
 
     def __init__(self, file: IO[bytes], chunks: Iterator[bytes], cancellation: Cancellation) -> None:
-        """Write the chunks into the file, which is empty. Raises DrillInconclusiveError."""
+        """Write the chunks into `file`, which must be empty. Raises DrillInconclusiveError."""
         self._file = file
         for chunk in chunks:
             cancellation.raise_if_cancelled()
@@ -80,7 +83,7 @@ class SnapshotCopy:
         self.size = file.tell()
 
     def chunks(self) -> Iterator[bytes]:
-        """Its bytes, from the beginning."""
+        """Yield the snapshot's bytes, from the beginning."""
         self._file.seek(0)
         while chunk := self._file.read(_PIECE):
             yield chunk
@@ -88,7 +91,7 @@ class SnapshotCopy:
 
 @contextmanager
 def temporary_files() -> Iterator[None]:
-    """Turn a failure of the drill's own files into DrillInconclusiveError."""
+    """Translate an OSError from the drill's temporary files into DrillInconclusiveError."""
     try:
         yield
     except OSError as error:

@@ -49,7 +49,7 @@ class Drill:
         scratch: an empty temporary file, for the copy that is restored.
 
     Attributes:
-        level: how far the drill came; None before a server has loaded the backup. Also after a failure.
+        level: how far the drill got; None before a server has loaded the backup. Also after a failure.
         contents: the verified contents of the backup. None before it is verified.
     """
 
@@ -65,7 +65,7 @@ class Drill:
         self._backup = self._program = _UNKNOWN
 
     def without_keys(self) -> DrillResult:
-        """Prove that a server loads the backup. Raises the errors of `with_keys`."""
+        """Verify that a server loads the backup. Raises the errors of `run_with_keys`."""
         with self._step(READ_STEP):
             contents = read_contents(self._source)
         self._judge(contents, lambda server: self._load(server, read_chunks(self._source), contents.size))
@@ -74,7 +74,7 @@ class Drill:
         )
 
     def with_keys(self, keys: DrillKeys, canaries: Sequence[Canary]) -> DrillResult:
-        """Prove that a server serves the backup's records and mounts, and returns the canaries.
+        """Verify that a server serves the backup's records and mounts, and returns the canaries.
 
         Raises ArchiveError and the errors of opening a backup, those of `core.errors.drill`, StorageError
         and InterruptedRunError.
@@ -97,16 +97,21 @@ class Drill:
             return self._check(server, copy(), survey, located)
 
         records = prepared.archive.records
-        needs = "external plugins" if survey.plugins else "its own seal" if records.seal_wrapped else ""
-        done = self._judge(prepared.archive.original, restore, needs=needs)
+        if survey.plugins:
+            missing_feature = "external plugins"
+        elif records.seal_wrapped:
+            missing_feature = "its own seal"
+        else:
+            missing_feature = ""
+        result = self._judge(prepared.archive.original, restore, needs=missing_feature)
         if not records.not_checked:
-            return done
+            return result
         unknown = f"{count_in_words(records.not_checked, 'record')} of unknown format, which no key opens"
-        return replace(done, not_checked=(*done.not_checked, f"{unknown}: {records.not_checked_names}"))
+        return replace(result, not_checked=(*result.not_checked, f"{unknown}: {records.not_checked_names}"))
 
     def statement(self, outcome: DrillResult | DrillFailedError) -> DrilledBackup:
-        """The statement about the backup: that it passed, or that it failed with this error."""
-        statement = DrilledBackup(
+        """Return the attestation that the backup passed the drill, or failed it with this error."""
+        attestation = DrilledBackup(
             time=self._context.clock.now(),
             passed=isinstance(outcome, DrillResult),
             level=self.level or "",
@@ -117,9 +122,9 @@ class Drill:
             tool=f"bao-backup {__version__}",
         )
         if isinstance(outcome, DrillFailedError):
-            return replace(statement, reason=outcome.reason, message=outcome.summary)
+            return replace(attestation, reason=outcome.reason, message=outcome.summary)
         return replace(
-            statement,
+            attestation,
             canaries=outcome.canaries,
             records=outcome.records,
             records_held=outcome.records_held,
@@ -129,26 +134,28 @@ class Drill:
         )
 
     def clear_damage(self) -> list[str]:
-        """After a pass, take back an earlier failed drill, if this one came as far. Returns warnings."""
+        """Clear a "damaged" mark that this successful drill disproves, and return warnings.
+
+        The mark of a failed drill is only cleared if this drill got beyond the level Loaded.
+        """
         ruled_out = () if self.level is DrillLevel.LOADED else (DrillFailedError,)
         try:
             damaged = clear_damage(self._source, *ruled_out)
         except StorageError as error:
             return [f"cannot update the record of damage: {error.message}"]
-        return (
-            [f"the backup is still recorded as damaged: {damaged.reason}: {damaged.message}"]
-            if damaged
-            else []
-        )
+        if damaged:
+            return [f"the backup is still recorded as damaged: {damaged.reason}: {damaged.message}"]
+        return []
 
     def _judge(self, contents: Contents, restore: Callable[[RestoredServer], T], *, needs: str = "") -> T:
-        """Restore into a new server. If that fails, find out whether the backup is the cause.
+        """Run `restore` on a new server. If it fails, rule out causes other than the backup, and retry.
 
-        `needs`: what the backup may need, and a drill's server does not have.
+        `missing_feature` names something that the backup may need, and that a drill's server does not have.
         """
-        self.contents, receipt = contents, self._source.receipt
+        self.contents = contents
+        receipt = self._source.receipt
         self._backup = release_of(contents.inventory, receipt.cluster.server_version if receipt else "")
-        before = list(self._steps)
+        earlier_steps = list(self._steps)
         try:
             return self._attempt(restore)
         except DrillFailedError as error:
@@ -156,11 +163,12 @@ class Drill:
         self._rule_out_other_causes(failure, needs=needs)
         self._context.reporter.report("the server works without the backup: retrying with the backup")
         self._warnings.append(f"the first attempt failed, but the second succeeded: {failure.why}")
-        self._steps, self.level = before, None
+        self._steps = earlier_steps
+        self.level = None
         return self._attempt(restore)
 
     def _rule_out_other_causes(self, failure: DrillFailedError, *, needs: str) -> None:
-        """Raise DrillInconclusiveError unless the server had every reason to accept the backup."""
+        """Raise DrillInconclusiveError if anything but the backup could explain the failure."""
         if not is_peer(self._program, self._backup):
             why = f"{failure.why}; the server is {self._program}, but the backup is from {self._backup}"
             hint = "to test the backup, select a server of the same release with --server-binary"
@@ -172,16 +180,18 @@ class Drill:
             try:
                 return self._control()
             except DrillFailedError as error:
-                why, hint = f"{failure.why}; the server also fails without the backup: {error.why}", None
+                why = f"{failure.why}; the server also fails without the backup: {error.why}"
+                hint = None
         raise DrillInconclusiveError(failure.doing, why, hint=hint, details=failure.details) from failure
 
     def _control(self) -> None:
-        """Take the same steps with the snapshot of an empty server."""
+        """Restore the snapshot of an empty server, to show that restores work on this machine."""
         with self._server() as server:
-            key, empty = server.start_empty(), server.snapshot()
+            key = server.start_empty()
+            empty_snapshot = server.snapshot()
         with self._server() as server:
             server.start_empty()
-            server.load(iter([empty]), len(empty))
+            server.load(iter([empty_snapshot]), len(empty_snapshot))
             server.unseal(key)
 
     def _attempt(self, restore: Callable[[RestoredServer], T]) -> T:
@@ -206,11 +216,12 @@ class Drill:
     def _check(
         self, server: RestoredServer, copy: SnapshotCopy, survey: Survey, canaries: Sequence[LocatedCanary]
     ) -> DrillResult:
+        """Compare the records, query the mounts, and read the canaries."""
         with self._step("compare its records with the backup's", recovery=False):
-            compared = server.compare(copy)
+            comparison = server.compare(copy)
         with self._step("ask each mount of the backup", recovery=False):
-            refusals = server.ask_mounts(survey.mounts)
-        not_served = survey.judge_mounts(refusals, str(self._program))
+            mount_errors = server.ask_mounts(survey.mounts)
+        not_served = survey.judge_mounts(mount_errors, str(self._program))
         self.level = DrillLevel.UNSEALED
         if canaries:
             with self._step("read the canaries", recovery=False):
@@ -219,24 +230,28 @@ class Drill:
             self.level = DrillLevel.ANSWERED
         return replace(
             self._result(),
-            records=compared.backup,
-            records_held=compared.backup_held,
+            records=comparison.backup,
+            records_held=comparison.backup_held,
             mounts=len(survey.mounts),
-            mounts_answered=len(survey.mounts) - len(refusals),
-            canaries=tuple(each.canary.path for each in canaries),
+            mounts_answered=len(survey.mounts) - len(mount_errors),
+            canaries=tuple(located.canary.path for located in canaries),
             not_checked=(*not_served, *survey.not_checked()),
         )
 
     @contextmanager
     def _step(self, name: str, *, recovery: bool = True, waits: bool = False) -> Iterator[None]:
-        """Report and time a step. `recovery`: whether a real restore needs it. `waits`: for the server."""
-        clock, reporter = self._context.clock, self._context.reporter
+        """Report and time a step.
+
+        `recovery` says whether a real restore needs the step, and `waits` whether it waits for the server.
+        """
+        clock = self._context.clock
+        reporter = self._context.reporter
         reporter.report(step_label(name))
         if waits:
             reporter.waiting(_SERVER)
-        begun = clock.monotonic()
+        started = clock.monotonic()
         yield
-        seconds = round(clock.monotonic() - begun, 3)
+        seconds = round(clock.monotonic() - started, 3)
         self._steps.append(DrillStep(name=name, seconds=seconds, recovery=recovery))
 
     def _result(self) -> DrillResult:
@@ -260,8 +275,9 @@ class Drill:
 
 def _locate(canary: Canary, survey: Survey, backup: str) -> LocatedCanary:
     """Find the engine of a canary, before a server is started. Raises SecretNotInBackupError."""
-    doing, path = f"find the canary {canary.path}", canary.path.strip("/")
-    namespace = max((each for each in survey.tables.namespaces if path.startswith(each)), key=len)
+    doing = f"find the canary {canary.path}"
+    path = canary.path.strip("/")
+    namespace = max((prefix for prefix in survey.tables.namespaces if path.startswith(prefix)), key=len)
     if namespace in survey.sealed_namespaces:
         hint = f"pass --namespace-keys {namespace.rstrip('/')}=FILE"
         raise SecretNotInBackupError(

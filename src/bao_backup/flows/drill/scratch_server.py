@@ -1,6 +1,7 @@
-"""The server of a drill, from its first start until it serves the backup's data.
+"""Drives a throwaway server from its first start until it serves a backup's data.
 
-Loads a backup into an isolated server, for people and programs to read. It reaches no verdict.
+Drills call the steps of `ScratchServer` one by one. `load_for_browsing` runs them for `browse`, without
+reaching a verdict on the backup.
 """
 
 from __future__ import annotations
@@ -20,14 +21,17 @@ from bao_backup.flows.drill.resealed_copy import MORE_ROOM, PreparedCopy, Snapsh
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports.drill import IsolatedServer, ServerSetup
 
-#: Seconds between two checks of the server, and the timeout for each change of its state.
-LOOK, LONGEST = 0.2, 600.0
-#: The room that a server needs: so many times the size of the snapshot, and its own files.
-_TIMES_THE_SIZE, _OWN_FILES = 4, 64 << 20
+#: Seconds between two polls of the server.
+LOOK = 0.2
+#: Seconds to wait for each change of its state.
+LONGEST = 600.0
+#: The disk space that a server needs: a multiple of the snapshot's size, plus its own files.
+_TIMES_THE_SIZE = 4
+_OWN_FILES = 64 << 20
 
 
 class RestoredServer:
-    """The steps of a drill on its server, in order.
+    """A throwaway server. Its methods are the steps of a drill, in order.
 
     Only `load` and `unseal` raise DrillFailedError, since a real restore needs no more than these. Every
     other failure is a DrillInconclusiveError.
@@ -55,7 +59,7 @@ class RestoredServer:
             self._setup.load(chunks, size)
             # The snapshot has other keys than the server, which seals itself as soon as it has the data.
             self._wait_for("apply the backup", NodeState.SEALED)
-            # It also seals itself if it fails to write the data. Then its first key still fits.
+            # It also seals itself if it fails to write the data. Then its initial key still unseals it.
             try:
                 self._setup.unseal(self._first_key)
             except DrillFailedError:
@@ -65,9 +69,9 @@ class RestoredServer:
             )
 
     def unseal(self, key: bytes) -> None:
-        """Start the server again with the backup's data, and unseal it."""
+        """Restart the server with the backup's data, and unseal it."""
         with self._watched(restoring=True):
-            self._server.start()  # until then, it remembers its first keys
+            self._server.start()  # until restarted, it remembers its initial keys
             self._wait_for("start with the backup's data", NodeState.SEALED)
             self._setup.unseal(key)
             self._wait_for("become active with the backup's data", NodeState.ACTIVE)
@@ -83,32 +87,33 @@ class RestoredServer:
                     self._setup.unlock_namespace(path)
 
     def snapshot(self) -> bytes:
-        """The snapshot of a server without data, which is small."""
+        """Return a snapshot of the server in memory. Only for an empty server, whose snapshot is small."""
         with self._watched(), closing(self._setup.snapshot()) as stream:
             return b"".join(stream)
 
     def compare(self, copy: SnapshotCopy) -> RecordComparison:
         """Compare the server's records with those that it loaded."""
         with self._watched(), closing(self._setup.snapshot()) as stream:
-            compared = compare_records(read_records(stream), read_records(copy.chunks()))
-        # The backup has these records, and no list of what servers delete on purpose is complete.
-        doing, hint = (
-            "compare the restored server with the backup",
-            "find out why the server dropped the records",
-        )
-        if compared.lasting_lost:
-            lost = count_in_words(compared.lasting_lost, "record")
-            why = f"the server lost {lost} of secret engines and auth methods; it holds {compared.describe()}"
+            comparison = compare_records(read_records(stream), read_records(copy.chunks()))
+        # A loss is only inconclusive: the backup has the records, and the server may drop them on purpose.
+        doing = "compare the restored server with the backup"
+        hint = "find out why the server dropped the records"
+        if comparison.lasting_lost:
+            lost = count_in_words(comparison.lasting_lost, "record")
+            why = (
+                f"the server lost {lost} of secret engines and auth methods; it holds {comparison.describe()}"
+            )
             raise DrillInconclusiveError(doing, why, hint=hint, details=self._server.read_log())
-        # A server writes a few of them again, such as keys that it rotates. All others may have expired.
-        if 2 * compared.lasting_held < compared.lasting:
-            raise DrillInconclusiveError(doing, f"the server holds only {compared.describe()}", hint=hint)
-        return compared
+        # A server rewrites only a few lasting records, such as keys that it rotates. Other records may have
+        # expired.
+        if 2 * comparison.lasting_held < comparison.lasting:
+            raise DrillInconclusiveError(doing, f"the server holds only {comparison.describe()}", hint=hint)
+        return comparison
 
     def ask_mounts(self, mounts: Iterable[Mount]) -> dict[Mount, str]:
-        """The mounts that the server does not serve, with its answers."""
+        """Return the error message of each mount that the server does not serve."""
         with self._watched():
-            return {mount: refusal for mount in mounts if (refusal := self._setup.ask_mount(mount))}
+            return {mount: message for mount in mounts if (message := self._setup.ask_mount(mount))}
 
     def check_canary(self, canary: LocatedCanary) -> None:
         """Read a secret. Raises CanaryError if it is missing or differs."""
@@ -117,7 +122,10 @@ class RestoredServer:
 
     @contextmanager
     def _watched(self, *, restoring: bool = False) -> Iterator[None]:
-        """Stop the server at a cancellation, and give a failure its cause and the server's log."""
+        """Stop the server on cancellation, and re-raise a failure with its cause and the server's log.
+
+        Only with `restoring` can a failure count against the backup, as a DrillFailedError.
+        """
         cancellation = self._context.cancellation
         try:
             with cancellation.closing(self._server.stop):
@@ -125,22 +133,28 @@ class RestoredServer:
                 yield
         except (DrillFailedError, DrillInconclusiveError) as error:
             cancellation.raise_if_cancelled()
-            trouble = self._server.trouble(failed=True)
-            refused = not trouble.of_machine if trouble else isinstance(error, DrillFailedError)
-            why, log = trouble.why if trouble else error.why, self._server.read_log()
+            problem = self._server.trouble(failed=True)
+            if problem:
+                may_be_backup_fault = not problem.of_machine
+                why = problem.why
+            else:
+                may_be_backup_fault = isinstance(error, DrillFailedError)
+                why = error.why
+            log = self._server.read_log()
             # On a full disk, the server cannot even log the cause.
-            if (free := self._server.free_bytes()) < _TIMES_THE_SIZE * self._size + _OWN_FILES:
-                why = f"{why}; its folder has only {size_in_words(free)} free"
+            free_bytes = self._server.free_bytes()
+            if free_bytes < _TIMES_THE_SIZE * self._size + _OWN_FILES:
+                why = f"{why}; its folder has only {size_in_words(free_bytes)} free"
                 raise DrillInconclusiveError(error.doing, why, hint=MORE_ROOM, details=log) from error
-            kind = DrillFailedError if restoring and refused else DrillInconclusiveError
-            raise kind(error.doing, why, details=log) from error
+            error_type = DrillFailedError if restoring and may_be_backup_fault else DrillInconclusiveError
+            raise error_type(error.doing, why, details=log) from error
 
     def _wait_for(self, doing: str, state: NodeState) -> None:
         clock = self._context.clock
-        until = clock.monotonic() + LONGEST
-        while (found := self._setup.state()) is not state:
-            if self._server.trouble(failed=False) or clock.monotonic() > until:
-                why = f"after {LONGEST:g} s, the server is still {found}"
+        deadline = clock.monotonic() + LONGEST
+        while (current_state := self._setup.state()) is not state:
+            if self._server.trouble(failed=False) or clock.monotonic() > deadline:
+                why = f"after {LONGEST:g} s, the server is still {current_state}"
                 raise DrillInconclusiveError(f"wait for the drill's server to {doing}", why)
             self._context.cancellation.wait(LOOK)
 
