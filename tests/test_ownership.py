@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 from tests.cli.conftest import command, server, world  # noqa: F401 - fixtures
-from tests.project.tree import ROOT
+from tests.project.tree import source_files
 
 from bao_backup.adapters.local.database import DATABASE, Access, Database
 from bao_backup.adapters.local.locks import hold
@@ -80,11 +80,7 @@ def test_no_writer_of_the_state_forgets_it():
     creates = re.compile(
         r"\.mkdir\(|makedirs|os\.open\(.*O_CREAT|\.write_(text|bytes)\(|\.touch\(|\.open\(\"[wax]"
     )
-    files = [
-        file
-        for package in ("adapters/local", "adapters/notify", "managers")
-        for file in (ROOT / "src/bao_backup" / package).rglob("*.py")
-    ]
+    files = source_files("adapters/local", "adapters/notify", "managers")
     assert len(files) > 20
     assert [file.name for file in files if creates.search(file.read_text())] == []
 

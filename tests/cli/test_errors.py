@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from pathlib import Path
 
 import click
 import pytest
 from tests.cli.conftest import Command
 from tests.cli.test_process import on_terminal
 from tests.cli.world import World
+from tests.project.tree import source_files
 
 from bao_backup.cli.program import program
 
@@ -78,7 +78,7 @@ def test_with_json_an_error_leaves_standard_output_empty(
 
 def test_no_hint_installs_the_bare_name() -> None:
     """Results, statuses and the API show hints unchanged. In a public index the name may be a stranger's."""
-    sources = (Path(__file__).parents[2] / "src").rglob("*.py")
+    sources = source_files()
     bare = re.compile(r"pip install '?bao-backup")
     assert [file.name for file in sources if bare.search(file.read_text(encoding="utf-8"))] == []
 

@@ -2,10 +2,11 @@
 
 import re
 from functools import cache
+from pathlib import Path
 
 import click
 import pytest
-from tests.cli.source_texts import source_texts
+from tests.cli.source_texts import PACKAGE, source_texts
 
 from bao_backup.cli.aliases import JSON, LATEST
 from bao_backup.cli.printed_commands import find_command, options_by_name
@@ -114,5 +115,8 @@ def test_no_message_cites_a_page_of_the_manual():
 )
 def test_every_phrase_that_is_translated_for_documents_is_in_a_message(pattern):
     """Otherwise a reworded hint would name options to somebody who wrote a document."""
-    texts = (text.text for text in source_texts() if not text.file.endswith("/terms.py"))
+    tables = {
+        Path(module.__file__).relative_to(PACKAGE).as_posix() for module in (cluster_terms, restore_terms)
+    }
+    texts = (text.text for text in source_texts() if text.file not in tables)
     assert any(re.search(pattern, f"; {text}") for text in texts)

@@ -9,11 +9,10 @@ import sys
 from pathlib import Path
 
 import pytest
+from tests.project.tree import PACKAGE, source_files
 
-import bao_backup.core
-
-CORE = Path(bao_backup.core.__file__).parent
-MODULES = sorted(CORE.rglob("*.py"))
+CORE = PACKAGE / "core"
+MODULES = source_files("core")
 
 #: What the core may load beside the standard library; msgspec itself loads typing_extensions.
 ALLOWED = {"bao_backup", "cronsim", "isal", "msgspec", "typing_extensions"}

@@ -49,5 +49,5 @@ def test_links_and_content(wheel: ZipFile) -> None:
         assert f"{HOME}/blob/v{metadata['Version']}/docs/how-to/disaster-recovery.md" in links
     else:
         assert "docs/how-to/disaster-recovery.md" in links
-    assert [name for name in wheel.namelist() if "/testing/" in name] == []
+    assert [name for name in wheel.namelist() if re.search("^tests/|/(testing|fakes)/", name)] == []
     assert "bao_backup/api/__init__.py" in wheel.namelist()

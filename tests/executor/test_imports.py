@@ -36,6 +36,7 @@ UNUSED = {
     "bao_backup.adapters.storage.s3.token_services",
     "bao_backup.core.barrier",
     "bao_backup.core.drill",
+    "bao_backup.core.secrets",
     "bao_backup.core.schedule.cron",
     "bao_backup.core.documents.cluster",
     "bao_backup.core.documents.schema.parsing",
@@ -63,6 +64,7 @@ UNUSED_BY_BACKUPS = {
     "bao_backup.flows.verify.reader",
     "bao_backup.flows.check",
     "bao_backup.flows.restore",
+    "bao_backup.flows.secrets",
 }
 OPEN = """
 import sys

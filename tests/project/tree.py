@@ -6,11 +6,26 @@ from collections.abc import Container, Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
+PACKAGE = ROOT / "src" / "bao_backup"
 #: What people write in, at the root and below.
 FOLDERS = ("src", "tests", "docs", "bench", "demo", "deploy", "changes", ".github", ".devcontainer")
 KINDS = {".md", ".py", ".toml", ".yaml", ".yml", ".json", "Makefile"}
 #: Recorded from servers and from tools, word for word.
 RECORDED = (ROOT / "tests" / "data", ROOT / "tests" / "harness" / "packages")
+
+
+def source_files(*packages: str) -> list[Path]:
+    """The modules of these packages, such as "adapters/local", or of the whole source.
+
+    Raises FileNotFoundError for a package without modules: a guard that scans nothing would always pass.
+    """
+    files = []
+    for package in packages or (".",):
+        modules = sorted((PACKAGE / package).rglob("*.py"))
+        if not modules:
+            raise FileNotFoundError(f"{PACKAGE / package} has no modules; if it has moved, update the test")
+        files += modules
+    return files
 
 
 def text_files(kinds: Container[str] = KINDS) -> Iterator[tuple[Path, str]]:

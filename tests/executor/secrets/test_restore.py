@@ -6,7 +6,7 @@ import ast
 import inspect
 import re
 
-from tests.project.tree import ROOT
+from tests.project.tree import PACKAGE, source_files
 
 from bao_backup.api import OpenBackup
 from bao_backup.cli.commands.secrets.restore import restore_command
@@ -22,11 +22,9 @@ WORK = re.compile(
 
 def test_only_the_executor_plans_a_restore_of_items() -> None:
     """Any module above it may name these types, and calls none of them."""
+    assert source_files("adapters/openbao/secrets", "flows/secrets", "core/secrets")
     callers = set()
-    source = ROOT / "src" / "bao_backup"
-    for file in (
-        file for top in ("cli", "api", "managers", "executor") for file in (source / top).rglob("*.py")
-    ):
+    for file in source_files("cli", "api", "managers", "executor"):
         nodes = list(ast.walk(ast.parse(file.read_text(encoding="utf-8"))))
         imported = {
             alias.asname or alias.name
@@ -37,7 +35,7 @@ def test_only_the_executor_plans_a_restore_of_items() -> None:
         if any(
             isinstance(node, ast.Call) and ast.unparse(node.func).split(".")[0] in imported for node in nodes
         ):
-            callers.add(file.relative_to(source).as_posix())
+            callers.add(file.relative_to(PACKAGE).as_posix())
     assert callers == {
         "executor/secrets/restore.py",
         "executor/secrets/branches.py",

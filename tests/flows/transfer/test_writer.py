@@ -26,7 +26,7 @@ def callers():
     for file in SOURCE.rglob("*.py"):
         module = str(file.relative_to(SOURCE))
         text = file.read_text()
-        if module.startswith(("adapters/storage/", "testing/")) or not ("put(" in text or "transfer" in text):
+        if module.startswith("adapters/storage/") or not ("put(" in text or "transfer" in text):
             continue
         for node in ast.walk(ast.parse(text)):
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Name | ast.Attribute):
