@@ -1,8 +1,8 @@
-"""bao-backup: backs up OpenBao and HashiCorp Vault clusters, and proves every backup.
+"""bao-backup: backs up OpenBao and HashiCorp Vault clusters, and verifies every backup.
 
-`core` decides, `flows` say what happens in order, `adapters` translate for one vendor each. `cli`,
-`managers` and `executor` are where people and machines come in; `wiring` puts the parts together.
-Nothing runs on import.
+`core` makes the decisions, `flows` sequence the steps against the protocols in `ports`, and `adapters`
+implement those for one vendor each. `cli`, `managers` and `executor` are the entry points, and `wiring`
+connects the parts. Nothing runs on import.
 
 Programs that use this package import `bao_backup.api`. Everything else is private.
 """

@@ -1,6 +1,6 @@
-"""Ends the wait for a call that may never return, as on a share that hangs.
+"""Timeouts for calls that may block forever, such as those on a hung network share.
 
-No signal and no timer interrupts such a call. So it runs in a thread, which is left behind.
+No signal or timer interrupts such a call, so it runs in a daemon thread that is abandoned on timeout.
 """
 
 from __future__ import annotations
@@ -14,19 +14,19 @@ from typing import TypeVar
 
 T = TypeVar("T")
 
-#: The name of these threads. The process does not wait for them at its end.
+#: The name of these threads. The process does not wait for them when it exits.
 THREAD = "task"
-#: Seconds for one small file beside a run: its result, its ledger, its audit trail.
+#: The timeout in seconds for one of a run's small files: its result, ledger or audit trail.
 FILE_SECONDS = 10.0
 _NAP = 0.1
-#: Wraps work before it goes to its thread, for state that a library keeps for each thread.
+#: Wraps work before it is passed to its thread, to carry over a library's thread-local state.
 HAND_OVER: contextvars.ContextVar[Callable[[Callable[[], object]], Callable[[], object]]] = (
     contextvars.ContextVar("hand over", default=lambda work: work)
 )
 
 
 class Call:
-    """Work in a thread of its own, which begins at once."""
+    """A function call that runs in its own daemon thread, starting immediately."""
 
     def __init__(self, work: Callable[[], object]) -> None:
         self._raised: list[BaseException] = []
@@ -48,37 +48,39 @@ class Call:
             self._ended.set()
 
     def has_ended(self, seconds: float = _NAP) -> bool:
-        """Wait at most so long for the end, and return whether it came."""
+        """Wait up to `seconds` for the call to finish, and return whether it did."""
         if not self._ended.wait(seconds):
             return False
         self._thread.join()
         return True
 
     def raise_its_error(self) -> None:
-        """Raise what the work raised, if anything."""
+        """Re-raise the call's exception, if there was one."""
         if self._raised:
             raise self._raised.pop()
 
 
 def within(seconds: float, work: Callable[[], T]) -> T:
-    """Return what `work` returns. Raises its error, or TimeoutError, which is an OSError."""
+    """Return the result of `work`, or raise its error. Raises TimeoutError, an OSError, after `seconds`."""
     return OneAtATime().within(seconds, work)
 
 
 class OneAtATime:
-    """`within` for a thread that asks again and again: it leaves at most one thread behind."""
+    """A `call_with_timeout` for repeated calls, which leaves at most one blocked thread behind."""
 
     def __init__(self) -> None:
         self._last: Call | None = None
 
     def within(self, seconds: float, work: Callable[[], T]) -> T:
-        """As the function. Raises TimeoutError at once while an earlier call is blocked."""
-        returned: list[T] = []
+        """Like `call_with_timeout`, but time out immediately while an earlier call is still blocked."""
+        results: list[T] = []
         if self._last is None or self._last.has_ended(0):
-            self._last, until = Call(lambda: returned.append(work())), time.monotonic() + seconds
-            while not (ended := self._last.has_ended()) and time.monotonic() < until:
-                pass
-            if ended:
+            self._last = Call(lambda: results.append(work()))
+            deadline = time.monotonic() + seconds
+            finished = self._last.has_ended()
+            while not finished and time.monotonic() < deadline:
+                finished = self._last.has_ended()
+            if finished:
                 self._last.raise_its_error()
-                return returned[0]
+                return results[0]
         raise TimeoutError(errno.ETIMEDOUT, f"no response within {seconds:g} s")

@@ -1,8 +1,8 @@
-"""Decides how much of a file's name a message may repeat.
+"""Redacts file names in messages if they may be secrets.
 
-CI systems hand secrets over as variables, so people give a secret where its file is expected. A secret may
-have any form. So a name is repeated only on evidence that it is a path: it exists, it begins with a folder
-that exists, or it is spelled as only paths are.
+CI systems provide secrets as variables, so users sometimes pass a secret where its file is expected. A secret
+may have any form, so a name is shown only if it is evidently a path: it exists, it begins with an existing
+folder, or it is spelled as only paths are.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ import os
 import re
 from pathlib import Path
 
-#: Stands for a name that is withheld.
+#: Replaces a redacted name.
 NOT_SHOWN = "<not shown: it may be a secret>"
-#: Stands in a printed command for a file that the user must name again.
+#: In a printed command, replaces a file that the user must specify again.
 PLACEHOLDER = "FILE"
 #: The names that shells give to the pipes of one command.
 _DESCRIPTORS = ("/dev/fd/", "/proc/self/fd/", "/dev/stdin")
-#: A shorter name of a folder may begin a text in base64 by chance.
+#: A shorter folder name could match the start of a base64 string by chance.
 _MIN_FOLDER_LENGTH = 3
 _FOLDER = r"[a-z0-9_.-]+/"
 _EXTENSIONS = (
@@ -29,14 +29,14 @@ _FILE = rf"[\w.-]+\.(?:{_EXTENSIONS})"
 _PATH_SPELLING = re.compile(
     rf"/[a-z_-]+|(?:/{_FOLDER}|~/|\.\.?/)[a-z0-9_./-]+|(?:/(?:{_FOLDER})*|{_FOLDER})?{_FILE}", re.ASCII
 )
-#: What people do not type as a name. It is withheld even behind a folder, as in "$FOLDER/$KEY".
+#: Text that nobody types as a name. It is redacted even after a folder, as in "$FOLDER/$KEY".
 _GENERATED = re.compile(r"[A-Za-z0-9+=]{20}|[\x00-\x1f]")
 #: The longest name of a file on common file systems, in bytes.
 _MAX_NAME_LENGTH = 255
 
 
 def may_be_secret(file: Path | str) -> bool:
-    """Whether a message must not repeat this name. It never is so for a file that exists."""
+    """Whether this name may be a secret, and must be redacted. Always False for an existing file."""
     folder, missing = _split(file)
     if not missing or str(file) == "-":
         return False
@@ -47,30 +47,33 @@ def may_be_secret(file: Path | str) -> bool:
 
 
 def shown_name(file: Path | str) -> str:
-    """The name for a message. If it may be a secret: its folder that exists, and a similar name in there."""
+    """Return the path in a form that is safe to show in a message.
+
+    If it may be a secret, its missing part is redacted, and a similar existing name is suggested.
+    """
     if not may_be_secret(file):
         return str(file)
     folder, missing = _split(file)
     similar = _similar_name(folder, missing[0]) if missing else ""
-    withheld = f"{NOT_SHOWN[:-1]}; did you mean {similar}?>" if similar else NOT_SHOWN
+    redacted = f"{NOT_SHOWN[:-1]}; did you mean {similar}?>" if similar else NOT_SHOWN
     if len(missing) > 1 and re.fullmatch(_FILE, missing[-1], re.ASCII) and not _GENERATED.search(missing[-1]):
-        withheld += f"/{missing[-1]}"
-    return str(folder / withheld) if len(folder.name) >= _MIN_FOLDER_LENGTH else withheld
+        redacted += f"/{missing[-1]}"
+    return str(folder / redacted) if len(folder.name) >= _MIN_FOLDER_LENGTH else redacted
 
 
 def ends_with_command(file: Path | str) -> bool:
-    """Whether the name means nothing in the next command, as that of `<(age --decrypt FILE)`."""
+    """Whether the path names a descriptor that only this command has, as `<(age --decrypt FILE)` does."""
     return str(file).startswith(_DESCRIPTORS)
 
 
 def absolute_name(file: Path | str) -> str:
-    """The absolute path. A name that may be a secret gets no folder, which would let it pass."""
+    """Return the absolute path, unless it may be a secret: an added folder would defeat the redaction."""
     path = Path(file)
     return str(path if path.is_absolute() or may_be_secret(file) else path.absolute())
 
 
 def withhold_names(error: BaseException | None) -> None:
-    """Replace the names that may be secrets in the system's errors behind `error`: tracebacks print them."""
+    """Redact the file names of all OSErrors in the exception's chain, because tracebacks print them."""
     seen = set()
     while error is not None and id(error) not in seen:
         seen.add(id(error))
@@ -80,8 +83,9 @@ def withhold_names(error: BaseException | None) -> None:
 
 
 def _split(file: Path | str) -> tuple[Path, tuple[str, ...]]:
-    """The beginning of the path that exists, and the names after it."""
-    folder, names = Path(), Path(file).parts
+    """Split a path into its longest existing prefix and the remaining components."""
+    folder = Path()
+    names = Path(file).parts
     for number, name in enumerate(names):
         if not os.path.lexists(folder / name):
             return folder, names[number:]
@@ -95,5 +99,5 @@ def _similar_name(folder: Path, name: str) -> str:
     try:
         names = os.listdir(folder)
     except OSError:
-        return ""  # the error that is being written says enough
+        return ""  # the error being reported is enough
     return next(iter(get_close_matches(name[:_MAX_NAME_LENGTH], names, n=1)), "")

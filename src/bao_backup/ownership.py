@@ -1,7 +1,8 @@
-"""What root creates in another user's folder belongs to that user: one `sudo` must not lock a service out.
+"""Assigns what root creates in another user's folder to that user, so `sudo` cannot lock a service out.
 
-The owner changes by descriptor, and only for what this process has just created. That user controls the names
-in the folder, so root follows a link there only to something that the user owns. All functions raise OSError.
+Ownership is changed by descriptor, and only for what this process has just created. The other user controls
+the names in the folder, so root follows a link there only to something that the user owns. All functions
+raise OSError.
 """
 
 from __future__ import annotations
@@ -18,16 +19,16 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-#: Opens a folder to pass through it, which needs no permission to read it on Linux.
+#: Flags to open a folder only for traversal, which needs no read permission on Linux.
 _PASS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_CLOEXEC
-#: The last one gets the warnings. They belong to the process: files are written in many threads.
+#: The last listener gets the warnings. The list is process-wide, because many threads write files.
 _LISTENERS: list[Callable[[str], None]] = [warnings.warn]
 _warned: set[int] = set()
 
 
 @contextmanager
 def warning_to(listener: Callable[[str], None]) -> Iterator[None]:
-    """Call `listener` if a file system refuses a change of the owner, once for each file system."""
+    """Within this context, call `listener` once for each file system on which `chown` fails."""
     _warned.clear()
     _LISTENERS.append(listener)
     try:
@@ -37,7 +38,10 @@ def warning_to(listener: Callable[[str], None]) -> Iterator[None]:
 
 
 def hand_over(created: int, folder: int, where: str | Path) -> None:
-    """Give a new file or folder to the owner of the folder that it is in. A warning names `where`."""
+    """As root, assign a new file or folder to the owner of its parent. If that fails, warn about `path`.
+
+    `created` and `folder` are the descriptors of the new entry and of its parent.
+    """
     owner = _other_owner(folder)
     if owner is None or os.fstat(created).st_uid == owner.st_uid:
         return
@@ -54,7 +58,7 @@ def hand_over(created: int, folder: int, where: str | Path) -> None:
 
 
 def make_folder(folder: int, name: str, mode: int, where: str | Path) -> None:
-    """Create a folder in an open one, unless the name is taken."""
+    """Create a subfolder under the descriptor `folder`, unless the name already exists."""
     try:
         os.mkdir(name, mode, dir_fd=folder)
     except FileExistsError:
@@ -66,7 +70,10 @@ def make_folder(folder: int, name: str, mode: int, where: str | Path) -> None:
 
 
 def open_file(file: str | Path, flags: int, mode: int = 0o600, *, parents: bool = False) -> int:
-    """As `os.open`, and fit to be an `opener`. `parents`: create missing folders, for their owner alone."""
+    """Like `os.open`, with this module's rules for ownership and links. Usable as an `opener`.
+
+    With `parents`, create missing folders, accessible only to their owner.
+    """
     file = Path(file)
     if os.geteuid() != 0:
         if parents:
@@ -84,39 +91,39 @@ def open_file(file: str | Path, flags: int, mode: int = 0o600, *, parents: bool 
             else:
                 hand_over(created, folder, file.parent)
                 return created
-        found = _open_in(folder, file.name, flags & ~(os.O_CREAT | os.O_TRUNC))
+        existing = _open_in(folder, file.name, flags & ~(os.O_CREAT | os.O_TRUNC))
         if flags & os.O_TRUNC:
-            os.ftruncate(found, 0)
-        return found
+            os.ftruncate(existing, 0)
+        return existing
 
 
 @contextmanager
 def opened_folder(path: Path, *, create: bool = False) -> Iterator[int]:
-    """A descriptor for `dir_fd`. `create`: create missing folders, for their owner alone."""
+    """Yield a folder's descriptor, for `dir_fd`. With `create`, create missing folders with mode 0700."""
     path = path.absolute()
     folder = os.open(path.anchor, _PASS)
     try:
         for name in path.parts[1:]:
             try:
-                inner = _open_in(folder, name, _PASS)
+                child = _open_in(folder, name, _PASS)
             except FileNotFoundError:
                 if not create:
                     raise
                 make_folder(folder, name, 0o700, path)
-                inner = _open_in(folder, name, _PASS)
+                child = _open_in(folder, name, _PASS)
             os.close(folder)
-            folder = inner
+            folder = child
         yield folder
     finally:
         os.close(folder)
 
 
 def check_link(file: Path) -> None:
-    """Raise OSError if root must not follow this name. For a library that opens the file itself."""
+    """Raise OSError for a symlink that root must not follow. For files that a library opens itself."""
     with suppress(FileNotFoundError), opened_folder(file.parent) as folder:
         if (owner := _other_owner(folder)) and file.is_symlink():
-            found = file.stat() if file.exists() else None
-            if found is None or found.st_uid != owner.st_uid:
+            target_stat = file.stat() if file.exists() else None
+            if target_stat is None or target_stat.st_uid != owner.st_uid:
                 raise _planted(file.name)
 
 
@@ -129,18 +136,23 @@ class Reader(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The reader, for messages."""
+        """The user or the group, as named in messages."""
         return f"the group {_group(self.gid)}" if self.uid is None else f"the user {_user(self.uid)}"
 
     def can_read(self, path: Path) -> bool:
-        """Whether the mode lets it read this file, or list and enter this folder."""
-        found = path.stat()
-        needed = stat.S_IROTH | (stat.S_IXOTH if stat.S_ISDIR(found.st_mode) else 0)
-        shift = 6 if found.st_uid == self.uid else 3 if found.st_gid == self.gid else 0
-        return (found.st_mode >> shift) & needed == needed
+        """Whether the path's mode lets this reader read the file, or list and enter the folder."""
+        path_stat = path.stat()
+        needed = stat.S_IROTH | (stat.S_IXOTH if stat.S_ISDIR(path_stat.st_mode) else 0)
+        if path_stat.st_uid == self.uid:
+            shift = 6  # the owner's bits
+        elif path_stat.st_gid == self.gid:
+            shift = 3  # the group's bits
+        else:
+            shift = 0
+        return (path_stat.st_mode >> shift) & needed == needed
 
     def repair_command(self, path: Path) -> str:
-        """The command that gives it access to the path, and to all below it."""
+        """Return the shell command that gives this reader access to the path, recursively."""
         if self.uid is not None:
             return _chown(_user(self.uid), path)
         quoted = shlex.quote(str(path))
@@ -148,28 +160,29 @@ class Reader(NamedTuple):
 
 
 def reader_of(folder: int | Path) -> Reader | None:
-    """Who must be able to read what root puts into this folder. None if this process is not root.
+    """Return who must be able to read what root puts in this folder. None if this process is not root.
 
     That is its owner, or its group if root shares the folder with that group alone, as the package does.
     """
     if os.geteuid() != 0:
         return None
-    found = os.stat(folder)
-    if found.st_uid != 0:
-        return Reader(found.st_uid, found.st_gid)
-    access = found.st_mode & (stat.S_IRGRP | stat.S_IXGRP | stat.S_IRWXO)
-    return Reader(None, found.st_gid) if found.st_gid and access == stat.S_IRGRP | stat.S_IXGRP else None
+    folder_stat = os.stat(folder)
+    if folder_stat.st_uid != 0:
+        return Reader(folder_stat.st_uid, folder_stat.st_gid)
+    access = folder_stat.st_mode & (stat.S_IRGRP | stat.S_IXGRP | stat.S_IRWXO)
+    is_group_only = access == stat.S_IRGRP | stat.S_IXGRP
+    return Reader(None, folder_stat.st_gid) if folder_stat.st_gid and is_group_only else None
 
 
 def find_unreadable(top: Path) -> tuple[Path, Reader] | None:
-    """The first file or folder in `top` that is closed to whom its surroundings are meant for."""
+    """Return the first path in the tree that its intended reader cannot read, and that reader."""
     if os.geteuid() != 0 or not os.path.exists(top):
         return None
     reader = (reader_of(top) if top.is_dir() else None) or reader_of(top.absolute().parent)
     if reader is None:
         return None
-    below = (path for path in sorted(top.rglob("*")) if path.exists() and not path.name.startswith("."))
-    return next(((path, reader) for path in (top, *below) if not reader.can_read(path)), None)
+    descendants = (path for path in sorted(top.rglob("*")) if path.exists() and not path.name.startswith("."))
+    return next(((path, reader) for path in (top, *descendants) if not reader.can_read(path)), None)
 
 
 def share_with_group(created: int, folder: int) -> None:
@@ -182,52 +195,58 @@ def share_with_group(created: int, folder: int) -> None:
 
 
 def why_of(error: OSError, *paths: Path) -> str:
-    """The system's words for an error. If another user's file on one of the paths denied it, the repair."""
+    """Return the error's `strerror`. If another user's file on `paths` denied access, add the fix."""
     why = (error.strerror or "failed").lower()
     return why + foreign_file(*paths) if error.errno in {errno.EACCES, errno.EPERM} else why
 
 
 def foreign_file(*paths: Path) -> str:
-    """A clause that names what another user left in this user's folder, and the repair. Empty for nothing."""
-    me = os.geteuid()
-    for each in (part for path in paths for part in (*reversed(path.absolute().parents), path.absolute())):
-        with suppress(OSError):
-            found = each.lstat()
-            is_folder = stat.S_ISDIR(found.st_mode)
-            usable = os.access(each, os.R_OK | os.W_OK | (os.X_OK if is_folder else 0), effective_ids=True)
-            above = each.parent.stat()
-            if me and found.st_uid != me and not usable and (above.st_uid == me or _is_shared(above)):
-                repair = _chown(_user(me), each.parent if above.st_uid == me and not is_folder else each)
-                return f": {each} belongs to {_user(found.st_uid)}; as root, run {repair}"
+    """Return a clause that names another user's file blocking one of the paths, and the fix, or ""."""
+    euid = os.geteuid()
+    for path in paths:
+        for entry in (*reversed(path.absolute().parents), path.absolute()):
+            with suppress(OSError):
+                entry_stat = entry.lstat()
+                is_folder = stat.S_ISDIR(entry_stat.st_mode)
+                needed = os.R_OK | os.W_OK | (os.X_OK if is_folder else 0)
+                is_usable = os.access(entry, needed, effective_ids=True)
+                parent_stat = entry.parent.stat()
+                owns_parent = parent_stat.st_uid == euid
+                is_foreign = entry_stat.st_uid != euid
+                if euid != 0 and is_foreign and not is_usable and (owns_parent or _is_shared(parent_stat)):
+                    repair = _chown(_user(euid), entry.parent if owns_parent and not is_folder else entry)
+                    return f": {entry} belongs to {_user(entry_stat.st_uid)}; as root, run {repair}"
     return ""
 
 
 def _is_shared(folder: os.stat_result) -> bool:
-    """Whether root lets a group of this user write there, and not everybody."""
+    """Whether the folder is root's, and writable by one of this user's groups but not by everyone."""
     for_group = folder.st_mode & (stat.S_IWGRP | stat.S_IWOTH) == stat.S_IWGRP
     return folder.st_uid == 0 and for_group and folder.st_gid in (os.getegid(), *os.getgroups())
 
 
 def _other_owner(folder: int) -> os.stat_result | None:
-    """The status of the folder, if this process is root and the folder is not root's."""
+    """Return the folder's stat result if this process is root and another user owns it, else None."""
     status = os.fstat(folder) if os.geteuid() == 0 else None
     return status if status is not None and status.st_uid != 0 else None
 
 
 def _open_in(folder: int, name: str, flags: int) -> int:
-    """Open what exists. In another user's folder, a link, symbolic or hard, must lead to that user's own."""
+    """Open an existing entry. In another user's folder, a symlink or hard link must lead to their file."""
     owner = _other_owner(folder)
     if owner is None:
         return os.open(name, flags, dir_fd=folder)
-    linked = stat.S_ISLNK(os.lstat(name, dir_fd=folder).st_mode)
-    if linked and os.stat(name, dir_fd=folder).st_uid != owner.st_uid:
-        raise _planted(name)  # before the open, which alone may affect a device
-    opened = os.open(name, flags | (0 if linked else os.O_NOFOLLOW), dir_fd=folder)
-    found = os.fstat(opened)
-    if found.st_uid != owner.st_uid and (linked or (stat.S_ISREG(found.st_mode) and found.st_nlink > 1)):
-        os.close(opened)
+    is_symlink = stat.S_ISLNK(os.lstat(name, dir_fd=folder).st_mode)
+    if is_symlink and os.stat(name, dir_fd=folder).st_uid != owner.st_uid:
+        raise _planted(name)  # check first: merely opening a device may affect it
+    descriptor = os.open(name, flags | (0 if is_symlink else os.O_NOFOLLOW), dir_fd=folder)
+    file_stat = os.fstat(descriptor)
+    if file_stat.st_uid != owner.st_uid and (
+        is_symlink or (stat.S_ISREG(file_stat.st_mode) and file_stat.st_nlink > 1)
+    ):
+        os.close(descriptor)
         raise _planted(name)
-    return opened
+    return descriptor
 
 
 def _planted(name: str) -> OSError:

@@ -1,6 +1,6 @@
-"""Keeps what came out of pipes: a pipe gives its secret once, and a command may need it many times.
+"""Caches what was read from pipes: a pipe yields its secret once, but a command may need it often.
 
-Regular files are never kept, so whoever reads one again sees that it was rotated.
+Regular files are never cached, so reading one again picks up a rotated secret.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import BinaryIO
 
 @dataclass
 class _Source:
-    """A pipe or a program, and what it gave last."""
+    """The content last read from a pipe or a program."""
 
     lock: threading.Lock = field(default_factory=threading.Lock)
     content: bytes | None = field(default=None, repr=False)
@@ -25,14 +25,14 @@ class _Source:
     changed: int = 0
 
 
-#: The sources of each running command, the innermost last. Not a context variable: all threads share them.
+#: One cache for each running command, the innermost last. Not a context variable: all threads share them.
 _commands: list[dict[Hashable, _Source]] = []
 _of_process: dict[Hashable, _Source] = {}
 
 
 @contextmanager
 def reading_once() -> Iterator[None]:
-    """Inside, no source is asked twice: its writer may ask a person for a passphrase or a touch."""
+    """Within this context, read each source only once: its writer may prompt for a passphrase or a touch."""
     _commands.append({})
     try:
         yield
@@ -41,21 +41,21 @@ def reading_once() -> Iterator[None]:
 
 
 def once(name: Hashable, read: Callable[[], bytes]) -> bytes:
-    """What `read` returns. Inside of `reading_once`, it is called once for each name."""
+    """Return the result of `read`. Inside `caching_pipe_reads`, it is called only once for each name."""
     if not _commands:
         return read()
-    source = _commands[-1].setdefault(name, _Source())
-    with source.lock:
-        if source.content is None:
-            source.content = read()
-        return source.content
+    entry = _commands[-1].setdefault(name, _Source())
+    with entry.lock:
+        if entry.content is None:
+            entry.content = read()
+        return entry.content
 
 
 def read_pipe(path: Path, status: os.stat_result, read: Callable[[BinaryIO], bytes]) -> bytes:
-    """The content of a pipe or a terminal, by `read`. Raises OSError.
+    """Read a pipe or a terminal with `read`, and cache its content. Raises OSError.
 
-    Outside of `reading_once`, as in a manager or a program that uses the API, a named pipe may get a new
-    writer with a rotated secret. Without one, it gives what it gave before.
+    Outside `caching_pipe_reads`, as in a manager or a program that uses the API, a named pipe may get a new
+    writer with a rotated secret. Without a new writer, the cached content is returned.
     """
 
     def wait_and_read() -> bytes:
@@ -65,32 +65,32 @@ def read_pipe(path: Path, status: os.stat_result, read: Callable[[BinaryIO], byt
     inode = (status.st_dev, status.st_ino)
     if _commands or not stat.S_ISFIFO(status.st_mode):
         return once(inode, wait_and_read)
-    source = _of_process.setdefault(inode, _Source())
-    with source.lock:
-        if source.content is None or source.changed != path.stat().st_ctime_ns:
-            source.content = wait_and_read()
+    entry = _of_process.setdefault(inode, _Source())
+    with entry.lock:
+        if entry.content is None or entry.changed != path.stat().st_ctime_ns:
+            entry.content = wait_and_read()
         else:
             with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as stream:
                 os.set_blocking(stream.fileno(), True)
-                source.content = read(stream) or source.content
+                entry.content = read(stream) or entry.content
         with suppress(FileNotFoundError):  # its writer may remove it
-            source.changed = path.stat().st_ctime_ns
-        return source.content
+            entry.changed = path.stat().st_ctime_ns
+        return entry.content
 
 
 @contextmanager
 def as_pipe(content: bytes) -> Iterator[str]:
-    """The name of a new pipe with this content, for a library that only takes names. It touches no disk."""
-    reading, writing = os.pipe()
+    """Yield the path of a pipe with this content, for a library that only takes paths. No disk is used."""
+    read_fd, write_fd = os.pipe()
 
     def write() -> None:
-        with suppress(BrokenPipeError), open(writing, "wb") as stream:  # the library need not read it all
+        with suppress(BrokenPipeError), open(write_fd, "wb") as stream:  # the library need not read it all
             stream.write(content)
 
     writer = threading.Thread(target=write, name="pipe", daemon=True)
     writer.start()
     try:
-        yield f"/dev/fd/{reading}"
+        yield f"/dev/fd/{read_fd}"
     finally:
-        os.close(reading)
+        os.close(read_fd)
         writer.join()

@@ -2,7 +2,7 @@
 
 Python runs signal handlers only between its own instructions. While the main thread is inside a call of
 the storage library, which may retry for minutes, no handler runs. But Python writes each signal's number
-into a file descriptor at once, and another thread reads it there.
+into a file descriptor immediately, and another thread reads it there.
 """
 
 from __future__ import annotations
@@ -52,32 +52,32 @@ _interrupt_state = _InterruptState()
 
 
 def acknowledge_interrupt() -> None:
-    """Every handler of SIGINT calls this: the main thread knows of the interrupt, and ends by itself."""
+    """Record that the main thread has seen SIGINT and will handle it. Every SIGINT handler calls this."""
     _interrupt_state.acknowledge_interrupt()
 
 
 @contextmanager
 def answering_interrupts() -> Iterator[None]:
-    """Inside, SIGINT raises KeyboardInterrupt. If the main thread is busy, SIGINT ends the process.
+    """Within this context, SIGINT raises KeyboardInterrupt, or exits if the main thread is blocked.
 
     This is safe: commands leave no partial results, even when they are killed.
     """
     _interrupt_state.reset()
-    reading, writing = os.pipe()
-    os.set_blocking(writing, False)
-    handler = signal.signal(signal.SIGINT, _interrupt)
-    descriptor = signal.set_wakeup_fd(writing, warn_on_full_buffer=False)
-    watcher = threading.Thread(target=_watch, args=(reading,), name="interrupts", daemon=True)
+    read_fd, write_fd = os.pipe()
+    os.set_blocking(write_fd, False)
+    previous_handler = signal.signal(signal.SIGINT, _interrupt)
+    previous_wakeup_fd = signal.set_wakeup_fd(write_fd, warn_on_full_buffer=False)
+    watcher = threading.Thread(target=_watch, args=(read_fd,), name="interrupts", daemon=True)
     watcher.start()
     try:
         yield
     finally:
         acknowledge_interrupt()
-        signal.set_wakeup_fd(descriptor)
-        signal.signal(signal.SIGINT, handler)
-        os.close(writing)
+        signal.set_wakeup_fd(previous_wakeup_fd)
+        signal.signal(signal.SIGINT, previous_handler)
+        os.close(write_fd)
         watcher.join()
-        os.close(reading)
+        os.close(read_fd)
 
 
 def _interrupt(_number: int, _frame: FrameType | None) -> NoReturn:
@@ -86,7 +86,7 @@ def _interrupt(_number: int, _frame: FrameType | None) -> NoReturn:
 
 
 def _watch(reading: int) -> None:
-    """Read signal numbers until the other end of the pipe is closed."""
+    """Exit the process if a SIGINT is not acknowledged in time. Runs until the wakeup pipe is closed."""
     while numbers := os.read(reading, 64):
         if signal.SIGINT in numbers and not _interrupt_state.wait(ACKNOWLEDGE_TIMEOUT):
             os.write(2, LINE.encode())

@@ -1,7 +1,7 @@
 """Reads every file and pipe that a user gives, within limits of size, depth and width.
 
 Errors name the limit or the line, and never the content: it may be a secret. Nor do they repeat a name
-that may be one (`file_names`). A pipe may be asked for many times (`pipes`).
+that may be one (`file_names`). A pipe may be read many times (`pipes`).
 """
 
 from __future__ import annotations
@@ -42,14 +42,14 @@ def read_bytes(
     hint: str | None = "check the path, and that you can read the file",
     kind: type[BaoBackupError] = ConfigurationError,
 ) -> bytes:
-    """The bytes of a file or a pipe. Raises `kind`, with the system's error as its cause.
+    """Read a file or a pipe. Raises `error_type`, with the OSError as its cause.
 
     Args:
-        file: None is the standard input.
-        doing: the action, for errors: "read the token in FILE". FILE is withheld if it may be a secret.
-        limit: the largest size, in bytes.
+        file: the path, or None for standard input.
+        doing: the action, for errors: "read the token in FILE". FILE is redacted if it may be a secret.
+        limit: the maximum size, in bytes.
         hint: what to do if it cannot be read.
-        kind: the type of the error.
+        error_type: the error class to raise.
     """
     try:
         content = _read_file(file, limit)
@@ -70,7 +70,7 @@ def read_text(
     kind: type[BaoBackupError] = ConfigurationError,
     strict: bool = False,
 ) -> str:
-    """As `read_bytes`, and decoded. Bytes that are no text become U+FFFD, or with `strict` an error."""
+    """Like `read_bytes`, but decode the text. Invalid bytes become U+FFFD, or an error with `strict`."""
     content = read_bytes(file, doing, limit=limit, hint=hint, kind=kind)
     try:
         return decode_text(content, "strict" if strict else "replace")
@@ -87,24 +87,24 @@ def unreadable(
     hint: str | None = None,
     kind: type[BaoBackupError] = ConfigurationError,
 ) -> BaoBackupError:
-    """The error for a file or a folder that cannot be read, with arguments as for `read_bytes`.
+    """Build the error for a file or folder that cannot be read. The arguments are as for `read_bytes`.
 
-    Neither it nor `error`, which may become its cause, repeats a name that may be a secret.
+    A name that may be a secret is redacted, both in the new error and in `error`, which may become its cause.
     """
     withhold_names(error)
-    if file is not None and (shown := shown_name(file)) != str(file):
-        # Only the last one: a file "token" does not hide that word in "read the token in token".
-        named = list(re.finditer(rf"(?<!\S){re.escape(str(file))}(?![^\s,])", doing))
-        if named:
-            doing = doing[: named[-1].start()] + shown + doing[named[-1].end() :]
+    if file is not None and (redacted := shown_name(file)) != str(file):
+        # Replace only the last occurrence: in "read the token in token", the first is not the file.
+        matches = list(re.finditer(rf"(?<!\S){re.escape(str(file))}(?![^\s,])", doing))
+        if matches:
+            doing = doing[: matches[-1].start()] + redacted + doing[matches[-1].end() :]
         hint = f"{_GIVE_A_NAME}; {hint}" if hint else _GIVE_A_NAME
-    elif str(file) == "-":  # as age and many other programs name it
+    elif str(file) == "-":  # age and many other programs use "-" for standard input
         hint = "to read standard input, pass /dev/stdin"
     return kind(doing, (error.strerror or "unreadable").lower(), hint=hint)
 
 
 def _read_file(file: Path | str | None, limit: int) -> bytes | None:
-    """The content, which is cut off soon after the limit. None for a file that is known to be larger."""
+    """Read a file, stopping soon after `limit` bytes. Return None if its size is known to exceed that."""
     if file is None:
         return once(_standard_input_name(), lambda: _read(sys.stdin.buffer, limit))
     try:
@@ -118,7 +118,7 @@ def _read_file(file: Path | str | None, limit: int) -> bytes | None:
 
 
 def _standard_input_name() -> Hashable:
-    """A pipe is known by its inode, as in `read_pipe`: so "-" and /dev/stdin get the same content."""
+    """Return stdin's cache key. For a pipe it is the inode, so "-" and /dev/stdin share their content."""
     try:
         status = os.fstat(sys.stdin.fileno())
     except (OSError, ValueError):  # a program has replaced the stream
@@ -127,8 +127,9 @@ def _standard_input_name() -> Hashable:
 
 
 def _read(stream: BinaryIO, limit: int) -> bytes:
-    """All that is left in the stream, or enough to show that it is more than `limit` bytes."""
-    chunks, size = [], 0
+    """Read to the end of the stream, or until more than `limit` bytes have been read."""
+    chunks = []
+    size = 0
     while size <= limit and (chunk := stream.read(MIB)):
         chunks.append(chunk)
         size += len(chunk)
@@ -136,10 +137,10 @@ def _read(stream: BinaryIO, limit: int) -> bytes:
 
 
 def load_json(text: str, mapping: Callable[[list[tuple[str, Any]]], object] | None = None) -> Any:
-    """The value of a JSON text. Raises LimitError and json.JSONDecodeError."""
+    """Parse JSON within the input limits. Raises LimitError or json.JSONDecodeError."""
     import json  # noqa: PLC0415
 
-    if sum(map(text.count, ",[{")) > MOST_VALUES:  # before they take memory
+    if sum(map(text.count, ",[{")) > MOST_VALUES:  # estimate the values before allocating them
         raise LimitError(Limit.VALUES)
     try:
         return check_shape(json.loads(text, object_pairs_hook=mapping))
@@ -148,10 +149,10 @@ def load_json(text: str, mapping: Callable[[list[tuple[str, Any]]], object] | No
 
 
 def load_toml(text: str) -> dict[str, Any]:
-    """The table of a TOML text. Raises LimitError and ValueError."""
+    """Parse TOML within the input limits. Raises LimitError or ValueError."""
     import tomllib  # noqa: PLC0415
 
-    if _DOTTED_KEY.search(text):  # their cost grows with the square of their length
+    if _DOTTED_KEY.search(text):  # parsing a dotted key takes quadratic time
         raise LimitError(Limit.DEPTH)
     try:
         return check_shape(tomllib.loads(text))
@@ -160,7 +161,7 @@ def load_toml(text: str) -> dict[str, Any]:
 
 
 def load_yaml(text: str, loader: Any) -> list[Any]:
-    """The documents of a YAML text, as this loader of PyYAML reads them. Raises LimitError and YAMLError."""
+    """Parse all YAML documents with this PyYAML loader. Raises LimitError or YAMLError."""
     import yaml  # noqa: PLC0415
 
     try:
@@ -173,36 +174,42 @@ def load_yaml(text: str, loader: Any) -> list[Any]:
 
 
 def _check_yaml(text: str, loader: Any) -> None:
-    """Count before anything is built: libyaml may crash on deep nesting, and aliases multiply."""
+    """Check the limits on the parser's events, before any object is built. Raises LimitError.
+
+    libyaml may crash on deep nesting, and aliases multiply the number of values.
+    """
     import yaml  # noqa: PLC0415
 
-    values = 0
+    value_count = 0
     #: The number of values in each anchor.
-    anchors: dict[str, int] = {}
-    #: For each open collection: its anchor, the values before it, and its nodes for each entry.
-    opened: list[tuple[str | None, int, int]] = []
-    #: Its nodes so far.
-    entries = [0]
+    anchor_sizes: dict[str, int] = {}
+    #: For each open collection: its anchor, the value count at its start, and its nodes per entry.
+    open_collections: list[tuple[str | None, int, int]] = []
+    #: The number of nodes so far at the top level, and in each open collection.
+    node_counts = [0]
     for event in yaml.parse(text, loader):
         if isinstance(event, yaml.NodeEvent):
-            entries[-1] += 1
-            size = anchors.get(event.anchor or "", 1) if isinstance(event, yaml.AliasEvent) else 1
-            each = opened[-1][2] if opened else 1
-            is_name, width = isinstance(event, yaml.ScalarEvent) and entries[-1] % each, entries[-1] // each
+            node_counts[-1] += 1
+            size = anchor_sizes.get(event.anchor or "", 1) if isinstance(event, yaml.AliasEvent) else 1
+            nodes_per_entry = open_collections[-1][2] if open_collections else 1
+            is_key = isinstance(event, yaml.ScalarEvent) and node_counts[-1] % nodes_per_entry != 0
+            width = node_counts[-1] // nodes_per_entry
             if isinstance(event, yaml.CollectionStartEvent):
-                opened.append((event.anchor, values, 2 if isinstance(event, yaml.MappingStartEvent) else 1))
-                entries.append(0)
-            values += 0 if is_name else size  # as in JSON
+                open_collections.append(
+                    (event.anchor, value_count, 2 if isinstance(event, yaml.MappingStartEvent) else 1)
+                )
+                node_counts.append(0)
+            value_count += 0 if is_key else size  # keys do not count, as in JSON
             if size > WIDEST:
                 raise LimitError(Limit.ALIAS)
-            if len(opened) > DEEPEST:
+            if len(open_collections) > DEEPEST:
                 raise LimitError(Limit.DEPTH)
             if width > WIDEST:
                 raise LimitError(Limit.WIDTH)
-            if values > MOST_VALUES:
+            if value_count > MOST_VALUES:
                 raise LimitError(Limit.VALUES)
         elif isinstance(event, yaml.CollectionEndEvent):
-            entries.pop()
-            anchor, before, _ = opened.pop()
+            node_counts.pop()
+            anchor, count_at_start, _ = open_collections.pop()
             if anchor:
-                anchors[anchor] = values - before
+                anchor_sizes[anchor] = value_count - count_at_start

@@ -42,17 +42,17 @@ def store_of(settings: RunSettings, environment: Mapping[str, str] | None = None
 
 
 def store_of_location(location: BackupLocation, environment: Mapping[str, str] | None = None) -> Store:
-    """Open the store of a restore's source or safety backup."""
+    """Open the store at a backup location, such as a restore's source or a secondary target."""
     return _open(location.target, location.credentials, environment)
 
 
 def credentials_for_commands(files: CredentialFiles) -> str:
-    """The value of --credentials in printed commands. Empty in a pod, whose mounts nobody else can read."""
+    """Return the --credentials value for printed commands: "" in a pod, whose mounts are private."""
     return "" if "KUBERNETES_SERVICE_HOST" in os.environ else files.folder
 
 
 def login_of_location(location: BackupLocation, environment: Mapping[str, str] | None = None) -> str:
-    """The identity that opens the store of this location, for people. Raises ConfigurationError."""
+    """Describe the identity that is used to access the location's store. Raises ConfigurationError."""
     folder = location.credentials.folder
     if folder:
         return f"{login_in_words(location.target, require_credentials(folder))}, from {folder}"
@@ -62,37 +62,39 @@ def login_of_location(location: BackupLocation, environment: Mapping[str, str] |
 def expiries_of_location(
     target: Target, files: CredentialFiles, environment: Mapping[str, str] | None = None
 ) -> tuple[Expiry, ...]:
-    """When a store's credentials end. Nothing for unusable ones: opening the store reports those."""
+    """Return when a store's credentials expire. Empty for invalid ones: opening the store reports those."""
     try:
-        given = read_secret_folder(files.folder) if files.folder else environment
-        return expiries_of_credentials(target, os.environ if given is None else given)
+        credentials = read_secret_folder(files.folder) if files.folder else environment
+        return expiries_of_credentials(target, os.environ if credentials is None else credentials)
     except ConfigurationError:
         return ()
 
 
 def expiry_of_signing_key(settings: RunSettings, signing_key: SigningKey | None) -> tuple[Expiry, ...]:
-    """When `spec.backup.trustedKeys` stops trusting the run's own key. Raises ConfigurationError."""
+    """Return when `spec.backup.trustedKeys` stops trusting the signing key. Raises ConfigurationError."""
     if signing_key is None:
         return ()
-    named = zip(settings.trusted_keys, trusted_keys_of(settings.trusted_keys), strict=True)
-    ends = [trusted.not_after for trusted, key in named if key.key_id == signing_key.key_id]
-    limited = [end for end in ends if end is not None]
-    return expiry_of(Credential.SIGNING_KEY, max(limited, default=None) if limited == ends else None)
+    pairs = zip(settings.trusted_keys, trusted_keys_of(settings.trusted_keys), strict=True)
+    expiries = [trusted.not_after for trusted, key in pairs if key.key_id == signing_key.key_id]
+    finite = [expiry for expiry in expiries if expiry is not None]
+    # One entry without `notAfter` keeps the key trusted forever.
+    last_expiry = max(finite, default=None) if finite == expiries else None
+    return expiry_of(Credential.SIGNING_KEY, last_expiry)
 
 
 def _open(target: Target, files: CredentialFiles, environment: Mapping[str, str] | None) -> Store:
     role_token = {"AWS_WEB_IDENTITY_TOKEN_FILE": files.role_token} if files.role_token else {}
 
-    def read() -> Mapping[str, str]:
+    def reload_credentials() -> Mapping[str, str]:
         return {**read_secret_folder(files.folder), **role_token}
 
     if files.folder:
-        return open_store(target, {**require_credentials(files.folder), **role_token}, read)
+        return open_store(target, {**require_credentials(files.folder), **role_token}, reload_credentials)
     return open_store(target, {**(os.environ if environment is None else environment), **role_token})
 
 
 def signing_key_of(settings: RunSettings | RestoreSettings | OwnBackups) -> SigningKey | None:
-    """The key that signs the run's backup, or None. Raises ConfigurationError."""
+    """Load the key that signs the run's backup, if there is one. Raises ConfigurationError."""
     if not settings.signing_key:
         return None
     from bao_backup.adapters.keys.ed25519 import read_signing_key
@@ -101,16 +103,17 @@ def signing_key_of(settings: RunSettings | RestoreSettings | OwnBackups) -> Sign
 
 
 def run_keys_of(settings: RunSettings, now: datetime) -> tuple[SigningKey | None, tuple[PublicKey, ...]]:
-    """The key that signs the run's backup, and the public keys whose backups count.
+    """Load the run's signing key and its trusted public keys.
 
     Raises ConfigurationError, also if the run's own backup would not count: nobody could restore it.
     """
-    signing_key, trusted = signing_key_of(settings), trusted_keys_of(settings.trusted_keys)
+    signing_key = signing_key_of(settings)
+    trusted = trusted_keys_of(settings.trusted_keys)
     if signing_key is None or not trusted:
         return signing_key, trusted
-    own = [key for key in trusted if key.key_id == signing_key.key_id]
-    if not any(key.is_valid_at(now) for key in own):
-        why = "is not trusted at this time" if own else "is not among spec.backup.trustedKeys"
+    matching = [key for key in trusted if key.key_id == signing_key.key_id]
+    if not any(key.is_valid_at(now) for key in matching):
+        why = "is not trusted at this time" if matching else "is not among spec.backup.trustedKeys"
         raise ConfigurationError(
             f"sign with {settings.signing_key}",
             f"the key {signing_key.key_id} {why}, so the backup would not count",
@@ -120,7 +123,7 @@ def run_keys_of(settings: RunSettings, now: datetime) -> tuple[SigningKey | None
 
 
 def trusted_keys_of(keys: Sequence[TrustedKey]) -> tuple[PublicKey, ...]:
-    """The public keys that may sign backups. Raises ConfigurationError."""
+    """Parse a document's trusted keys into public keys. Raises ConfigurationError."""
     if not keys:
         return ()
     from bao_backup.adapters.keys.ed25519 import read_public_key
@@ -132,7 +135,7 @@ def trusted_keys_of(keys: Sequence[TrustedKey]) -> tuple[PublicKey, ...]:
 
 
 def read_trusted_keys(files: Sequence[Path]) -> tuple[TrustedKey, ...]:
-    """The public keys in these files, as a document names them. Raises ConfigurationError."""
+    """Read public key files into the form of `spec.backup.trustedKeys`. Raises ConfigurationError."""
     if not files:
         return ()
     from bao_backup.adapters.keys.ed25519 import read_public_key
@@ -145,7 +148,7 @@ def read_trusted_keys(files: Sequence[Path]) -> tuple[TrustedKey, ...]:
 
 
 def identities_in(paths: Sequence[str | Path]) -> tuple[object, ...]:
-    """The private keys in these files and folders, which decrypt backups. Raises ConfigurationError."""
+    """Load the private keys that decrypt backups from files and folders. Raises ConfigurationError."""
     if not paths:
         return ()
     from bao_backup.adapters.keys.identities import read_identities
@@ -154,12 +157,12 @@ def identities_in(paths: Sequence[str | Path]) -> tuple[object, ...]:
 
 
 def bao_of(settings: RunSettings) -> Bao:
-    """The connection to the cluster's servers."""
+    """Create the client for the run's servers."""
     return connect(settings.bao)
 
 
 def connect(settings: ServerAccess) -> Bao:
-    """The connection to these servers. The token's file may also be its folder."""
+    """Create the client for these servers. The token's path may also be a folder with a `token` file."""
     from bao_backup.adapters.openbao import HttpBao
 
     def prove_identity(auth: Auth) -> Mapping[str, str]:
@@ -175,16 +178,16 @@ def connect(settings: ServerAccess) -> Bao:
 
 
 def connect_to_new(settings: ServerAccess) -> NewServers:
-    """The connection to servers that are not initialised. It uses no login."""
+    """Create the client for uninitialised servers. It does not log in."""
     from bao_backup.adapters.openbao.new_servers import HttpNewServers
 
     return HttpNewServers(settings)
 
 
 def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedServer, ServerSetup]:
-    """An isolated server for a drill, from this program or one on the PATH.
+    """Create an isolated drill server from this binary, or from one on the PATH.
 
-    Raises DrillServerMissingError if none fits a backup of this release, NotIsolatedError.
+    Raises DrillServerMissingError if no binary fits the backup's release, or NotIsolatedError.
     """
     from bao_backup.adapters.drill.isolated_server import NamespacedServer
     from bao_backup.adapters.drill.programs import find_program
@@ -196,22 +199,25 @@ def open_drill_server(program: Path | None, backup: Release) -> tuple[IsolatedSe
 
 @contextmanager
 def stopped_by_signals(*, last: bool = False) -> Iterator[Cancellation]:
-    """A Cancellation that SIGTERM and SIGINT trigger.
+    """Yield a Cancellation that SIGTERM and SIGINT trigger.
 
-    A second SIGINT ends the program at once. After the `last` run of a process, signals are ignored.
+    A second SIGINT kills the process immediately. With `exits_after`, for the last run of a process, both
+    signals are ignored afterwards.
     """
-    stop = Cancellation(SystemClock())
+    cancellation = Cancellation(SystemClock())
 
     def cancel_run(number: int, _frame: FrameType | None) -> None:
         if number == signal.SIGINT:
             acknowledge_interrupt()
             signal.signal(signal.SIGINT, signal.SIG_DFL)
-        stop.cancel(f"ended by {signal.Signals(number).name}", by_person=number == signal.SIGINT)
+        cancellation.cancel(f"ended by {signal.Signals(number).name}", by_person=number == signal.SIGINT)
 
-    before = {number: signal.signal(number, cancel_run) for number in (signal.SIGTERM, signal.SIGINT)}
+    previous_handlers = {
+        number: signal.signal(number, cancel_run) for number in (signal.SIGTERM, signal.SIGINT)
+    }
     try:
         signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})  # see `cli.main.run`
-        yield stop
+        yield cancellation
     finally:
-        for number, handler in before.items():
+        for number, handler in previous_handlers.items():
             signal.signal(number, signal.SIG_IGN if last else handler)

@@ -1,5 +1,5 @@
-"""Translate between a port and one thing outside: object stores, OpenBao, the local machine.
+"""The implementations of the ports: object stores, OpenBao, Kubernetes, receivers and the local machine.
 
-Adapters never decide what to back up or keep, and never import one another. A foreign error
-stops here: what leaves an adapter is one of `core.errors`.
+Adapters never decide what to back up or keep, and never import one another. They translate third-party
+exceptions, so only those of `core.errors` leave an adapter. Start with `storage` or `openbao`.
 """

@@ -1,7 +1,7 @@
-"""The audit trail: who used which command on what. One JSON object a line.
+"""The audit trail: who ran which command on what, as one JSON object per line.
 
-It goes to the system's log, as `sudo` does it, and to the file that BAO_BACKUP_AUDIT_FILE names. A record
-never holds a secret: only parameters that are known to hold none are written.
+Records go to syslog, like those of `sudo`, and to the file named by BAO_BACKUP_AUDIT_FILE. They never contain
+a secret: only parameters known to be safe are written.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.ownership import open_file, why_of
 
 FILE = "BAO_BACKUP_AUDIT_FILE"
-#: Where pods have a token of their ServiceAccount: by Kubernetes itself, and for OpenBao.
+#: A pod's ServiceAccount tokens: the one that Kubernetes mounts, and the one for OpenBao.
 ACCOUNT_TOKENS = (
     Path("/var/run/secrets/kubernetes.io/serviceaccount/token"),
     Path("/var/run/secrets/tokens/openbao-token"),
@@ -32,9 +32,9 @@ _LONGEST = 1000
 
 
 def current_user() -> str:
-    """Who runs this process: a pod's ServiceAccount, else "user@host"; with sudo "alice as root@host".
+    """Return who runs this process: a ServiceAccount, "user@host", or "alice as root@host" under sudo.
 
-    On a machine, a user with root rights can choose this name.
+    Outside a pod, root can forge this name.
     """
     for file in ACCOUNT_TOKENS:
         if account := _subject(file):
@@ -43,27 +43,29 @@ def current_user() -> str:
         user = pwd.getpwuid(os.getuid()).pw_name
     except KeyError:  # a container's user has no name
         user = str(os.getuid())
-    behind = re.sub(r"[^A-Za-z0-9._-]", "", os.environ.get("SUDO_USER", ""))
-    return f"{f'{behind} as ' if behind else ''}{user}@{socket.gethostname()}"
+    sudo_user = re.sub(r"[^A-Za-z0-9._-]", "", os.environ.get("SUDO_USER", ""))
+    if sudo_user:
+        user = f"{sudo_user} as {user}"
+    return f"{user}@{socket.gethostname()}"
 
 
 def write_record(command: str, about: Mapping[str, object], outcome: str) -> None:
-    """Write that the current user used this command.
+    """Record that the current user ran this command.
 
     Args:
         command: "secrets get".
-        about: name -> value of its parameters, without secrets.
+        parameters: the command's parameters by name, without secrets.
         outcome: "started", "done", or the reason of the failure.
 
     Raises ConfigurationError if the file cannot be written: no command runs without its record.
     """
-    named = {name: one_line(str(value))[:_LONGEST] for name, value in about.items()}
+    sanitized = {name: one_line(str(value))[:_LONGEST] for name, value in about.items()}
     record = {
         "time": datetime.now(UTC).isoformat(timespec="seconds").replace("+00:00", "Z"),
         "by": current_user(),
         "command": command,
         "outcome": outcome,
-        "about": named,
+        "about": sanitized,
     }
     line = json.dumps(record)
     syslog.openlog("bao-backup", syslog.LOG_PID, syslog.LOG_AUTH)
@@ -87,7 +89,7 @@ def _append(file: str, line: str) -> None:
 
 
 def _subject(token: Path) -> str:
-    """The subject of a JSON web token (RFC 7519). Empty without a token. The signature is not verified."""
+    """Return the subject of a JWT (RFC 7519), or "" without a token. The signature is not verified."""
     try:
         _, payload, _ = token.read_text(encoding="utf-8").split(".")
         claims = json.loads(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)))

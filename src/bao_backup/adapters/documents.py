@@ -27,11 +27,11 @@ ENDINGS = (".yaml", ".yml", ".json")
 STANDARD_INPUT = Path("-")
 _MERGE = "tag:yaml.org,2002:merge"
 _INT = "tag:yaml.org,2002:int"
-#: Parts with fields of Kubernetes, where octal is meant: the mode of a volume.
+#: Subtrees with Kubernetes fields, where octal is intended, as in a volume's mode.
 _OF_KUBERNETES = ("jobTemplate", "status")
 #: How many lines are searched for the cause of an error that has no line.
 _SEARCHED_LINES = 1000
-#: For the head of each file of documents that this program writes.
+#: The header of every document file that this program writes.
 SCHEMA_COMMENT = """\
 # The JSON schema describes every field. For completion in your editor, run
 # `bao-backup schema > bao-backup.schema.json`.
@@ -57,29 +57,33 @@ class Document(NamedTuple):
     item: str = ""
 
     def with_places(self, problems: Iterable[Problem]) -> list[Problem]:
-        """The problems with the file and line of their field, or of what should contain it."""
-        return [Problem(f"{self._place_of(each.path)}: {each.path}", each.expected) for each in problems]
+        """Prefix each problem with the file and line of its field, or of the field's nearest ancestor."""
+        return [
+            Problem(f"{self._place_of(problem.path)}: {problem.path}", problem.expected)
+            for problem in problems
+        ]
 
     def warnings(self) -> list[Problem]:
-        """What YAML reads otherwise than its author probably meant, with file and line."""
-        found: list[Problem] = []
+        """Return the likely mistakes, with file and line: an ignored kind, or text that YAML misreads."""
+        problems: list[Problem] = []
         if self.has_mistyped_kind:
-            found.append(Problem("kind", f"this document is ignored; did you mean {CLUSTER_KIND}?"))
+            problems.append(Problem("kind", f"this document is ignored; did you mean {CLUSTER_KIND}?"))
         if self.content.get("kind") == RESTORE_KIND:
-            found.append(Problem("kind", _RESTORE_IGNORED))
+            problems.append(Problem("kind", _RESTORE_IGNORED))
         if self.content.get("kind") == CLUSTER_KIND and _may_surprise(self.text) and (node := self._node()):
-            found += _surprises(find_node(node, self.item)[1], "")
-        return self.with_places(found)
+            problems += _surprises(find_node(node, self.item)[1], "")
+        return self.with_places(problems)
 
     @property
     def has_mistyped_kind(self) -> bool:
-        """Whether it is no cluster, but its kind resembles that of one, or it has `spec.backup`."""
-        kind, spec = str(self.content.get("kind"))[:100], self.content.get("spec")
+        """Whether this is not a cluster document, but has a similar kind or has `spec.backup`."""
+        kind = str(self.content.get("kind"))[:100]
+        spec = self.content.get("spec")
         if kind == CLUSTER_KIND:
             return False
-        ours = str(self.content.get("apiVersion", API_VERSION)).partition("/")[0] in GROUPS
-        asks = ours and isinstance(spec, dict) and "backup" in spec
-        return asks or SequenceMatcher(None, kind.lower(), CLUSTER_KIND.lower()).ratio() > 0.9
+        in_our_api_group = str(self.content.get("apiVersion", API_VERSION)).partition("/")[0] in GROUPS
+        configures_backups = in_our_api_group and isinstance(spec, dict) and "backup" in spec
+        return configures_backups or SequenceMatcher(None, kind.lower(), CLUSTER_KIND.lower()).ratio() > 0.9
 
     def _place_of(self, field: str) -> str:
         node = self._node()
@@ -91,14 +95,18 @@ class Document(NamedTuple):
 
 
 def document_files(path: Path) -> list[Path]:
-    """The file itself, or the folder's files with documents, sorted by name.
+    """Return the file itself, or a folder's document files sorted by name.
 
     Raises ConfigurationError if the path does not exist.
     """
     try:
         if path.is_dir():
-            found = (p for p in path.iterdir() if p.suffix in ENDINGS and not p.name.startswith("."))
-            return sorted(p for p in found if p.is_file())
+            candidates = (
+                entry
+                for entry in path.iterdir()
+                if entry.suffix in ENDINGS and not entry.name.startswith(".")
+            )
+            return sorted(entry for entry in candidates if entry.is_file())
     except OSError as error:
         raise unreadable(path, f"read the folder {path}", error) from error
     if path.is_fifo():
@@ -111,23 +119,23 @@ def document_files(path: Path) -> list[Path]:
 
 
 def read_documents(path: Path) -> list[Document]:
-    """The documents in a file, or in the standard input for `-`. Empty documents are skipped.
+    """Read the documents in a file, or in standard input for `-`. Empty documents are skipped.
 
     Raises ConfigurationError when the file is not readable or not YAML.
     """
     doing = f"read {path}"
     text = _standard_input(sys.stdin) if path == STANDARD_INPUT else _text_of(path, doing)
     try:
-        # YAML refuses an escaped emoji, which JSON writes as two halves.
+        # YAML refuses an escaped emoji, which JSON writes as a surrogate pair.
         loaded = [_load_json(text)] if path.suffix == ".json" else load_yaml(text, _Loader)
     except LimitError as error:
         raise ConfigurationError(
             doing, str(error), hint="check that this is the right file, or split it"
         ) from error
     except json.JSONDecodeError as error:
-        where = f"line {error.lineno}, column {error.colno}"
+        position = f"line {error.lineno}, column {error.colno}"
         raise ConfigurationError(
-            doing, f"invalid JSON: {error.msg} ({where})", hint=_advice(text, error.lineno - 1)
+            doing, f"invalid JSON: {error.msg} ({position})", hint=_advice(text, error.lineno - 1)
         ) from error
     except yaml.YAMLError as error:
         marks = (getattr(error, name, None) for name in ("context_mark", "problem_mark"))
@@ -138,16 +146,15 @@ def read_documents(path: Path) -> list[Document]:
         raise ConfigurationError(
             doing, "a value is invalid for its YAML type", hint="put the value in quotes"
         ) from None
-    return [
-        document
-        for number, content in enumerate(loaded)
-        if content is not None
-        for document in _unpack(Document(path, content, text, number))
-    ]
+    documents = []
+    for number, content in enumerate(loaded):
+        if content is not None:
+            documents += _unpack(Document(path, content, text, number))
+    return documents
 
 
 def _unpack(document: Document) -> list[Document]:
-    """The document, or the items of a `List`, as which kubectl prints several objects."""
+    """Return the items of a `List`, which kubectl prints for several objects, or else the document."""
     doing = f"read {document.source}"
     content: object = document.content
     if not isinstance(content, dict):
@@ -158,26 +165,27 @@ def _unpack(document: Document) -> list[Document]:
     _check_json_values(content, doing)
     if not _is_list_of_objects(content):
         return [document]
-    return [
-        each
-        for number, item in enumerate(content["items"])
-        for each in _unpack(document._replace(content=item, item=f"{document.item}items[{number}]."))
-    ]
+    documents = []
+    for number, item in enumerate(content["items"]):
+        documents += _unpack(document._replace(content=item, item=f"{document.item}items[{number}]."))
+    return documents
 
 
 def _is_list_of_objects(content: dict[str, Any]) -> bool:
-    """Other programs have kinds such as `AllowList`, whose items are no objects of Kubernetes."""
-    kind, items = str(content.get("kind")), content.get("items")
+    """Whether this is a list of Kubernetes objects, and not another program's kind such as `AllowList`."""
+    kind = str(content.get("kind"))
+    items = content.get("items")
     if not (kind.endswith("List") and isinstance(items, list)):
         return False
-    is_ours = kind in {"List", f"{CLUSTER_KIND}List"}
-    return is_ours or all(isinstance(item, dict) and "kind" in item for item in items)
+    is_known_list = kind in {"List", f"{CLUSTER_KIND}List"}
+    return is_known_list or all(isinstance(item, dict) and "kind" in item for item in items)
 
 
 def _advice(text: str, *numbers: int) -> str | None:
-    """The usual cause of a syntax error in these lines, counted from 0, or in the line before."""
+    """Return a hint if these lines (zero-based), or the preceding ones, have a common syntax mistake."""
     lines = text.split("\n", max(numbers, default=0) + 1)
-    for number in (*reversed(numbers), *(each - 1 for each in numbers)):
+    preceding = [number - 1 for number in numbers]
+    for number in (*reversed(numbers), *preceding):
         line = lines[number] if 0 <= number < len(lines) else ""
         if name := name_look_alike(line.partition(" #")[0]):
             return f"line {number + 1} contains {name}: retype it"
@@ -192,13 +200,16 @@ def _advice(text: str, *numbers: int) -> str | None:
 
 @functools.lru_cache(maxsize=1)
 def _may_surprise(text: str) -> bool:
-    """Whether `_surprises` can find anything. The nodes of 10,000 clusters take gigabytes."""
-    number = r"""(?:[\s,\[]|["']:)(?:0[0-7]+|[0-9]+(?::[0-9]+)+)(?![\w"':])"""
-    return bool(name_look_alike(text) or re.search(r"\\[xuU_]", text) or re.search(number, text))
+    """Whether `_find_pitfalls` could find anything in this text.
+
+    This cheap check avoids composing the nodes, which take gigabytes for 10,000 clusters.
+    """
+    non_decimal = r"""(?:[\s,\[]|["']:)(?:0[0-7]+|[0-9]+(?::[0-9]+)+)(?![\w"':])"""
+    return bool(name_look_alike(text) or re.search(r"\\[xuU_]", text) or re.search(non_decimal, text))
 
 
 def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:
-    """Numbers that are not decimal, and names with a character that only looks like a space."""
+    """Yield a problem for each non-decimal number, and each key with a look-alike space or quote."""
     if isinstance(node, yaml.MappingNode):
         for key, value in node.value:
             field = f"{path}.{key.value}" if path else str(key.value)
@@ -216,7 +227,7 @@ def _surprises(node: yaml.Node, path: str) -> Iterator[Problem]:
 
 @functools.lru_cache(maxsize=1)
 def _compose(text: str) -> list[yaml.Node]:
-    """The nodes of a file's documents, which know their lines. Empty for JSON that is not YAML."""
+    """Return the root node of each document, for line numbers. Empty for JSON that is not valid YAML."""
     try:
         return list(yaml.compose_all(text, Loader=_Loader))
     except yaml.YAMLError:
@@ -234,7 +245,7 @@ def _standard_input(_stream: TextIO) -> str:
 
 
 def _check_json_values(content: dict[Any, Any], doing: str) -> None:
-    """Refuse YAML values that JSON does not have: bytes, sets, keys that are not texts, cycles."""
+    """Reject YAML values that JSON cannot represent: bytes, sets, non-string keys, cycles."""
     try:
         json.dumps(content, sort_keys=True)
     except (TypeError, ValueError, RecursionError) as error:
@@ -242,32 +253,33 @@ def _check_json_values(content: dict[Any, Any], doing: str) -> None:
 
 
 def _load_json(text: str) -> Any:
-    """Read a JSON document. A name that occurs twice in an object is an error."""
+    """Parse a JSON document, and reject duplicate keys."""
 
-    def mapping(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+    def build_mapping(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         names = Counter(name for name, _ in pairs)
-        twice = next((name for name, count in names.items() if count > 1), None)
-        if twice is not None:
-            raise json.JSONDecodeError(_twice(twice), text, text.rindex(f'"{twice}"'))
+        duplicate = next((name for name, count in names.items() if count > 1), None)
+        if duplicate is not None:
+            raise json.JSONDecodeError(_twice(duplicate), text, text.rindex(f'"{duplicate}"'))
         return dict(pairs)
 
-    return load_json(text, mapping) if text.strip() else None
+    return load_json(text, build_mapping) if text.strip() else None
 
 
 def _twice(name: object) -> str:
-    """The error for a name that occurs twice. Otherwise the last one would win silently."""
+    """Return the error message for a duplicate key, whose last value would otherwise win silently."""
     return f"duplicate key {name}"
 
 
 def find_node(node: yaml.Node, field: str) -> tuple[int, yaml.Node]:
-    """The line and node of a field, or of the last part on its path that is there."""
+    """Return the line number and node of a field, or of its nearest existing ancestor."""
     line = node.start_mark.line
     for part in re.findall(r"[^.\[\]]+", field):
         if isinstance(node, yaml.MappingNode):
-            inner = next((pair for pair in node.value if pair[0].value == part), None)
-            if inner is None:
+            entry = next((pair for pair in node.value if pair[0].value == part), None)
+            if entry is None:
                 break
-            line, node = inner[0].start_mark.line, inner[1]
+            key, node = entry
+            line = key.start_mark.line
         elif isinstance(node, yaml.SequenceNode) and part.isdecimal() and int(part) < len(node.value):
             node = node.value[int(part)]
             line = node.start_mark.line
@@ -283,7 +295,7 @@ def _where(error: yaml.YAMLError) -> str:
 
 
 class _Loader(yaml.CSafeLoader if yaml.__with_libyaml__ else yaml.SafeLoader):  # type: ignore[misc]
-    """Keeps times as text, like JSON, and refuses a name that occurs twice in a mapping."""
+    """A YAML loader that keeps timestamps as strings, like JSON, and rejects duplicate keys."""
 
     def construct_mapping(self, node: yaml.MappingNode, deep: bool = False) -> dict[Any, Any]:
         names: set[str] = set()

@@ -17,7 +17,7 @@ _HINT = "choose a writable location with enough free space"
 def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
     """Raise ConfigurationError if the file cannot be created, before any work is done for it.
 
-    `option` is how the user asks to overwrite, if the caller offers that.
+    `overwrite_option` is the command's option for overwriting, if it has one; the hint names it.
     """
     doing = f"write {file}"
     if str(file) == "-":
@@ -43,7 +43,7 @@ def check_new_file(file: Path, *, overwrite: bool, option: str = "") -> None:
 
 @contextmanager
 def new_file(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO, Path]]:
-    """The open file, and its temporary path. After a normal end it gets its name, otherwise it is deleted.
+    """Yield an open temporary file and its path. Move it to `file` on success; delete it otherwise.
 
     Raises ConfigurationError if it cannot be written.
     """
@@ -67,7 +67,7 @@ def new_file(file: Path, *, overwrite: bool) -> Iterator[tuple[BinaryIO, Path]]:
 
 
 def _publish(temporary: Path, file: Path, *, overwrite: bool) -> None:
-    """Give the file its name. A file that somebody else created there meanwhile stays."""
+    """Move the file into place. Without `overwrite`, keep a file that was created there meanwhile."""
     if overwrite:
         temporary.replace(file)
         return

@@ -1,4 +1,4 @@
-"""A snapshot in a file on this machine, behind the read methods of the port `Store`."""
+"""Exposes a local snapshot file through the read methods of the `Store` port."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ _HINT = "pass a complete snapshot file, such as one written by the download comm
 
 
 class SnapshotFile:
-    """The read methods of a store with this one file. Its key is the given path.
+    """A read-only store that contains a single file, with the file's path as its key.
 
-    Its ETag consists of inode, size and change time, so that changes between two reads are noticed.
+    The ETag consists of device, inode, size and modification time, to detect changes between two reads.
     """
 
     def __init__(self, path: Path) -> None:
@@ -31,18 +31,18 @@ class SnapshotFile:
         return ""
 
     def head(self, key: str) -> Stored:
-        """The file as it is now."""
+        """Return the file's current metadata."""
         doing = f"inspect the file {self._path}"
         self._check(doing, key)
         try:
-            found = os.stat(self._path)
+            file_stat = os.stat(self._path)
         except OSError as error:
             raise _failed(doing, error) from error
-        if not stat.S_ISREG(found.st_mode):
+        if not stat.S_ISREG(file_stat.st_mode):
             # A pipe can be read only once, and opening one without a writer blocks for ever.
             why = "the path is not a regular file, but the snapshot must be read twice"
             raise StorageError(doing, why, hint="save the snapshot to a file first, and pass that file")
-        return self._stored(found)
+        return self._stored(file_stat)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
         """Yield chunks of 1 MiB. Raises ObjectChangedError if the file changed before or meanwhile."""
@@ -58,7 +58,7 @@ class SnapshotFile:
             raise _failed(doing, error) from error
 
     def list(self, prefix: str) -> Iterator[Stored]:
-        """The file, if it is below `prefix`."""
+        """Yield the file if it is under `prefix`."""
         if not prefix or str(self._path).startswith(f"{prefix}/"):
             yield self.head(str(self._path))
 

@@ -1,4 +1,4 @@
-"""The machine's clock, files with credentials, and memory settings."""
+"""Access to the operating system: the clock, credential files, memory settings and systemd."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ PR_SET_DUMPABLE = 4
 
 
 class SystemClock:
-    """The port `Clock`, with the machine's clock."""
+    """The `Clock` port, backed by the system clock."""
 
     def now(self) -> datetime:
         return datetime.now(UTC)
@@ -34,7 +34,7 @@ class SystemClock:
 
 
 def read_secret_folder(folder: str) -> Mapping[str, str]:
-    """The storage credentials in the folder of a mounted Secret, by file name, or those in one file.
+    """Read the storage credentials from a mounted Secret's folder or from a single file, by name.
 
     Other files are not read. Raises ConfigurationError that names the folder or file, never a value.
     """
@@ -60,21 +60,20 @@ def _read_credentials_file(path: Path, doing: str) -> Mapping[str, str]:
 
 
 def require_credentials(folder: str) -> Mapping[str, str]:
-    """The same for a Secret that must have credentials: else the machine's identity would be used silently.
+    """Read storage credentials like `read_secret_folder`, but fail if there are none.
 
-    Raises ConfigurationError, which names the files in the folder.
+    Otherwise the machine's identity would be used silently. The ConfigurationError lists the folder's files.
     """
     values = read_secret_folder(folder)
     if any(value.strip() for value in values.values()):
         return values
-    there = sorted(file.name for file in Path(folder).iterdir() if not file.name.startswith("."))
-    why = (
-        f"no recognized credentials were found, only {', '.join(there[:10])}"
-        if there
-        else "the folder is empty"
-    )
+    file_names = sorted(file.name for file in Path(folder).iterdir() if not file.name.startswith("."))
     if values:
         why = f"these files are empty: {', '.join(values)}"
+    elif file_names:
+        why = f"no recognized credentials were found, only {', '.join(file_names[:10])}"
+    else:
+        why = "the folder is empty"
     hint = f"use these key names: {', '.join(sorted(KNOWN_CREDENTIALS))}"
     raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
 
@@ -92,9 +91,9 @@ def keep_freed_memory(size: int) -> None:
 
 
 def keep_memory_private() -> None:
-    """Forbid core files and debuggers for this process, before it loads keys.
+    """Disable core dumps and debugger attachment for this process. Call it before loading keys.
 
-    Without `prctl`, only core files are forbidden.
+    Without `prctl`, only core dumps are disabled.
     """
     resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
     prctl = getattr(ctypes.CDLL(None), "prctl", None)
@@ -103,10 +102,10 @@ def keep_memory_private() -> None:
 
 
 def tell_systemd_ready() -> None:
-    """Let `systemctl start` return (sd_notify(3)). Without systemd, nothing happens."""
+    """Notify systemd that the service is ready (sd_notify(3)). Does nothing without systemd."""
     if address := os.environ.pop("NOTIFY_SOCKET", ""):
         import socket  # noqa: PLC0415 - only the service needs it
 
-        # If nobody listens, nobody waits.
+        # Ignore errors: without a listener, nothing is waiting for the notification.
         with suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as channel:
             channel.sendto(b"READY=1", "\0" + address[1:] if address.startswith("@") else address)

@@ -1,5 +1,5 @@
-"""The decisions: schedules, names, retention, the format of snapshots, and the manager's next steps.
+"""The decision logic: schedules, names, retention, the snapshot format, and the manager's next steps.
 
 All functions are pure: no clock, random number, await, file or socket. The time and all observations are
-arguments.
+arguments. There is one subpackage for each subject; start with `values` and `errors`, which they share.
 """

@@ -1,4 +1,4 @@
-"""Limits numbers and times from outside to a range that is safe for calculations.
+"""Limits untrusted numbers and times to a range that is safe for calculations.
 
 Anybody who can write to a bucket, a status or an annotation can write a size with 400 digits, or a time in
 the year 9999. Both would cause overflows later, so they are refused when they are decoded.
@@ -17,20 +17,20 @@ T = TypeVar("T")
 
 _LARGEST_NUMBER = 2**63 - 1
 _YEARS = range(1970, 2201)
-#: A time, with its year.
+#: The group is the year.
 _TIME = re.compile(r"([0-9]{4})-[0-9]{2}-[0-9]{2}[Tt ][0-9:.]+(?:[Zz]|[+-][0-9:]+)?")
 
 
 def decode_json(body: bytes | str, kind: type[T]) -> T:
-    """Decode JSON from outside.
+    """Decode untrusted JSON.
 
-    Raises msgspec.MsgspecError for wrong JSON, another type, or a number or time out of bounds.
+    Raises msgspec.MsgspecError for invalid JSON, a wrong type, or a number or time out of bounds.
     Raises UnicodeDecodeError and RecursionError, as msgspec does.
     """
-    found = msgspec.json.decode(body, type=kind)
-    if not is_bounded(found):
+    value = msgspec.json.decode(body, type=kind)
+    if not is_bounded(value):
         raise msgspec.ValidationError("a number or a time is out of range")
-    return found
+    return value
 
 
 def is_bounded(value: object) -> bool:
@@ -62,7 +62,7 @@ def _inside(value: object) -> Iterable[object]:
 
 
 def bounded_size(text: str) -> int:
-    """Read a size in bytes. Raises ValueError for another text, and for one out of bounds."""
+    """Parse a size in bytes. Raises ValueError if it is not a number, or is out of bounds."""
     size = int(text) if len(text) < 20 else -1  # long numbers are slow in Python
     if not 0 <= size <= _LARGEST_NUMBER:
         raise ValueError("not a valid object size")
@@ -70,7 +70,7 @@ def bounded_size(text: str) -> int:
 
 
 def bounded_time(moment: datetime) -> datetime:
-    """The time in UTC. Raises ValueError for one out of bounds."""
+    """Convert a time to UTC. Raises ValueError if it is out of bounds."""
     if moment.year not in _YEARS:
         raise ValueError("the time is out of range")
     return moment.astimezone(UTC)

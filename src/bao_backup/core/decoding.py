@@ -1,4 +1,4 @@
-"""Decodes the files that people give, as editors, shells and terminals save them, and limits their shape."""
+"""Decodes users' files as editors, shells and terminals save them, and limits their depth and size."""
 
 from __future__ import annotations
 
@@ -26,16 +26,16 @@ _MARKS = (
 _TERMINAL_CODE = re.compile(r"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|\([A-Z0-9])")
 #: `kubectl exec -t` in a terminal doubles the carriage return.
 _LINE_END = re.compile(r"\r\r?\n|\r")
-#: Joined files have a byte order mark at the start of each.
+#: Concatenated files each start with a byte order mark.
 _MARK = re.compile("^\ufeff+", re.MULTILINE)
 #: The first and the last line that script(1) adds.
 _SCRIPT = re.compile(r"\AScript started on .*|^Script done on .*\n?\Z", re.MULTILINE)
-#: Spaces and quotes that web pages and word processors put in the place of the plain ones.
+#: Spaces and quotes that web pages and word processors substitute for the ASCII ones.
 _LOOK_ALIKE = re.compile("[\u00a0\u00ad\u2000-\u200f\u2018\u2019\u201c-\u201e\u202f\u2060\u3000\ufeff]")
 
 
 class Limit(StrEnum):
-    """A limit, in the words of its refusal."""
+    """An input limit. Its value is the error message."""
 
     DEPTH = f"the input is nested too deeply: the limit is {DEEPEST} levels"
     WIDTH = f"the input is too large: the limit is {WIDEST:,} entries in one list or mapping"
@@ -44,30 +44,30 @@ class Limit(StrEnum):
 
 
 class LimitError(Exception):
-    """A text exceeds a `Limit`, which is this error's text."""
+    """The input exceeds a `Limit`, which is this error's message."""
 
 
 def check_shape(value: T) -> T:
-    """Return a decoded value. Raises LimitError if it is too deep or too wide."""
+    """Return a decoded value unchanged. Raises LimitError if it is too deep or too wide."""
     level: list[object] = [value]
     for _ in range(DEEPEST + 1):
-        parts = [
-            each.values() if isinstance(each, dict) else each
-            for each in level
-            if isinstance(each, dict | list)
+        containers = [
+            node.values() if isinstance(node, dict) else node
+            for node in level
+            if isinstance(node, dict | list)
         ]
-        if not parts:
+        if not containers:
             return value
-        if max(map(len, parts)) > WIDEST:
+        if max(map(len, containers)) > WIDEST:
             raise LimitError(Limit.WIDTH)
-        level = [each for part in parts for each in part]
+        level = [child for container in containers for child in container]
     raise LimitError(Limit.DEPTH)
 
 
 def decode_text(raw: bytes, errors: str = "strict") -> str:
-    """The text of a file in UTF-8, UTF-16 or UTF-32. Its lines keep their numbers, and end in a line feed.
+    """Decode UTF-8, UTF-16 or UTF-32. Line endings become line feeds, and line numbers are preserved.
 
-    Byte order marks and what a terminal adds are removed. `errors` is that of `bytes.decode`.
+    Byte order marks and terminal artefacts are removed. `errors` is passed to `bytes.decode`.
 
     Raises UnicodeDecodeError, which holds the bytes: do not chain it for a file with secrets.
     """
@@ -76,22 +76,22 @@ def decode_text(raw: bytes, errors: str = "strict") -> str:
 
 
 def name_look_alike(text: str) -> str:
-    """Name the first character that only looks like a space or a quote: "a no-break space (U+00A0)".
+    """Describe the first character that only looks like a space or a quote: "a no-break space (U+00A0)".
 
-    Empty if there is none.
+    Return "" if there is none.
     """
-    found = _LOOK_ALIKE.search(text)
-    if found is None:
+    match = _LOOK_ALIKE.search(text)
+    if match is None:
         return ""
-    name = unicodedata.name(found[0]).lower()
-    return f"{'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(found[0]):04X})"
+    name = unicodedata.name(match[0]).lower()
+    return f"{'an' if name[0] in 'ei' else 'a'} {name} (U+{ord(match[0]):04X})"
 
 
 def _encoding_of(raw: bytes) -> str:
-    for mark, encoding in _MARKS:
-        if raw.startswith(mark):
+    for bom, encoding in _MARKS:
+        if raw.startswith(bom):
             return encoding
-    # UTF-16 without a mark, where the text begins in ASCII.
+    # UTF-16 without a byte order mark, if the text begins with ASCII.
     if re.match(rb"(?:[^\0]\0){2}", raw):
         return "utf-16-le"
     return "utf-16-be" if re.match(rb"(?:\0[^\0]){2}", raw) else "utf-8"

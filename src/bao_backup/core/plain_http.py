@@ -1,6 +1,6 @@
-"""Plain HTTP: everybody on the way can read what is sent, and change what is received.
+"""Detects plain HTTP, which anyone on the network path can read and alter.
 
-So credentials and backups go over it only to the machine itself, or where a document says `allowInsecure`.
+Credentials and backups are sent over it only to loopback, or if a document sets `allowInsecure`.
 """
 
 from __future__ import annotations
@@ -8,7 +8,7 @@ from __future__ import annotations
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-#: What a document or an option is told that names such a URL.
+#: The validation message for such a URL in a document or an option.
 EXPECTED_HTTPS = (
     "expected https: over plain HTTP, anyone on the network can read credentials and alter backups; "
     "to accept that risk, set allowInsecure: true next to it"

@@ -1,4 +1,4 @@
-"""Tells Vault from OpenBao. Both have versions 2.x, so a version alone is often not enough.
+"""Distinguishes Vault from OpenBao. Both have versions 2.x, so a version alone is often not enough.
 
 A product is one of the two names below, or empty if it is unknown.
 """
@@ -12,13 +12,13 @@ VAULT = "Vault"
 
 
 def product_of_version(version: str) -> str:
-    """Vault for a version that OpenBao never had (it began with 2.0.0), else empty."""
-    plain = version.removeprefix("v")
-    return VAULT if plain.startswith(("0.", "1.")) or "+ent" in plain else ""
+    """Return Vault for a version that OpenBao never had (it began with 2.0.0), else ""."""
+    number = version.removeprefix("v")
+    return VAULT if number.startswith(("0.", "1.")) or "+ent" in number else ""
 
 
 def product_of_server(version: str, health_fields: Container[str]) -> str:
-    """The product that answered `sys/health` with these fields. Only Vault names its edition there."""
+    """Detect the product from a `sys/health` response. Only Vault reports its edition there."""
     if "enterprise" in health_fields:
         return VAULT
     return product_of_version(version) or (OPENBAO if version else "")

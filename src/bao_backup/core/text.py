@@ -1,4 +1,4 @@
-"""Counts, sizes, times and durations as text for people. No function reads them back."""
+"""Formats counts, sizes, times and durations for display. The results are never parsed back."""
 
 from __future__ import annotations
 
@@ -9,18 +9,19 @@ _LENGTHS = (("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1))
 
 
 def count_in_words(count: int, one: str) -> str:
-    """Count things: "0 backups", "1 backup", "2 backups"."""
+    """Format a count with its noun: "0 backups", "1 backup", "2 backups"."""
     return f"{count} {one}" if count == 1 else f"{count} {one}s"
 
 
 def short_recipient(recipient: str) -> str:
-    """The recipient for a message. An RSA key is long, and its end tells it from others."""
+    """Abbreviate a long recipient for a message. Keep its end, which distinguishes RSA keys."""
     return recipient if len(recipient) < 100 else f"{recipient[:8]}...{recipient[-24:]}"
 
 
 def size_in_words(size: float) -> str:
-    """A size in binary units: 1536 is "1.5 KiB". From 100 of a unit on, there is no fraction."""
-    amount, index = float(size), 0
+    """Format a size in binary units: 1536 is "1.5 KiB". Amounts of 100 or more have no fraction."""
+    amount = float(size)
+    index = 0
     # 1024 of a unit after rounding is 1.0 of the next unit.
     while amount >= 1023.5 and index < len(UNITS) - 1:
         amount /= 1024
@@ -30,7 +31,7 @@ def size_in_words(size: float) -> str:
 
 
 def duration_in_words(duration: timedelta) -> str:
-    """A duration in its two largest units: "2d 3h", "1m 12s", "4.2s", "54ms"."""
+    """Format a duration in its two largest units: "2d 3h", "1m 12s", "4.2s", "54ms"."""
     seconds = abs(duration.total_seconds())
     sign = "-" if duration < timedelta() else ""
     if seconds < 0.9995:
@@ -38,18 +39,19 @@ def duration_in_words(duration: timedelta) -> str:
         return f"{sign}{milliseconds}ms" if milliseconds or not seconds else "<1ms"
     if seconds < 9.95:
         return f"{sign}{seconds:.1f}s"
-    rest, parts = round(seconds), list[str]()
-    for name, length in _LENGTHS:
-        count, rest = divmod(rest, length)
+    rest = round(seconds)
+    parts: list[str] = []
+    for unit, unit_seconds in _LENGTHS:
+        count, rest = divmod(rest, unit_seconds)
         if count or parts:
-            parts.append(f"{count}{name}" if count else "")
+            parts.append(f"{count}{unit}" if count else "")
         if len(parts) == 2:
             break
     return sign + " ".join(part for part in parts if part)
 
 
 def age_in_words(moment: datetime | None, now: datetime) -> str:
-    """The distance of an aware time from now: "3h 12m ago", "in 5m 20s", "now"; "-" for None."""
+    """Format an aware time relative to now: "3h 12m ago", "in 5m 20s", "now"; "-" for None."""
     if moment is None:
         return "-"
     distance = abs(now - moment)
@@ -60,7 +62,7 @@ def age_in_words(moment: datetime | None, now: datetime) -> str:
 
 
 def time_in_words(moment: datetime | None) -> str:
-    """An aware time in UTC, to the second: "2026-11-22 02:00:00Z"; "-" for None."""
+    """Format an aware time in UTC, to the second: "2026-11-22 02:00:00Z"; "-" for None."""
     if moment is None:
         return "-"
     try:

@@ -1,4 +1,4 @@
-"""The settings of a run as JSON, between a manager and an executor that may be of another release.
+"""The JSON format in which a manager passes a run's settings to an executor, possibly of another release.
 
 `spec.backup.image` chooses the executor. If it ignored unknown settings, it would back up without the lock or
 the encryption in the document. So it refuses other formats and unknown fields.
@@ -19,7 +19,7 @@ S = TypeVar("S")
 #: Increase it if a field changes its meaning or its default. New fields do not need that: they are only sent
 #: if they are set, and older readers refuse them.
 FORMAT = 3
-#: Format 1 had no number. Its readers take this for a login method, and repeat it in their error.
+#: Format 1 had no number. Its readers parse this text as an auth method, and quote it in their error.
 _REFUSAL = "settings of a newer release: give manager and executor the same release"
 _HINT = "use the same release for manager and executor; `image` in the document selects the executor's"
 
@@ -30,14 +30,14 @@ class _Envelope(Value, frozen=True, kw_only=True):
 
 
 def encode_settings(settings: Value) -> str:
-    """The settings as JSON, with the number of their format."""
-    # `bao` comes first: readers of format 1 stop at the first fault.
-    refusal = {"addresses": [], "auth": {"method": _REFUSAL}}
-    return msgspec.json.encode({"bao": refusal, "format": FORMAT, "settings": settings}).decode()
+    """Encode the settings as JSON, together with the format number."""
+    # `bao` comes first: readers of format 1 stop at the first error.
+    invalid_in_format_1 = {"addresses": [], "auth": {"method": _REFUSAL}}
+    return msgspec.json.encode({"bao": invalid_in_format_1, "format": FORMAT, "settings": settings}).decode()
 
 
 def decode_settings(variable: str, text: str, kind: type[S]) -> S:
-    """Read what `encode_settings` wrote into this variable.
+    """Decode the output of `encode_settings`. `variable` is the environment variable to name in errors.
 
     Raises:
         ConfigurationError: the settings have another format, a field that this release does not know, or a

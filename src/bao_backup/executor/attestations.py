@@ -1,4 +1,4 @@
-"""Writes what a command found out about a backup beside it."""
+"""Stores the result of a check as an attestation next to the backup."""
 
 from __future__ import annotations
 
@@ -17,14 +17,15 @@ UNSIGNED = (
 def attest_beside(
     selected: SelectedBackups, key: str, kind: AttestationKind, sha256: str, predicate: Predicate
 ) -> list[str]:
-    """Write the statement about the backup `key`. Returns warnings, such as that it may not be written."""
+    """Write an attestation for the backup `key`. Return warnings if the write failed or is unsigned."""
     if not is_backup_key(key):  # the snapshot of another tool
         return []
-    signing_key, warnings = selected.signing_key, []
+    signing_key = selected.signing_key
+    warnings = []
     try:
         attest(selected.store, kind, key, sha256, predicate, signing_key)
     except ObjectExistsError:
-        return []  # the result of the same second exists
+        return []  # an attestation from the same second exists
     except StorageError as error:
         warnings.append(f"the result was not recorded next to the backup: {error.message}")
     if selected.trusted and signing_key is None:

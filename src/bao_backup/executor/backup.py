@@ -54,7 +54,7 @@ class RunOutcome(NamedTuple):
 
 
 class Ports(NamedTuple):
-    """Functions that open what a run needs. Tests replace them."""
+    """Factories for a run's store and server client. Tests replace them."""
 
     store: Callable[[RunSettings, Mapping[str, str]], Store] = store_of
     bao: Callable[[RunSettings], Bao] = bao_of
@@ -89,23 +89,25 @@ def execute_backup(
             signing_key=signing_key,
             watch=watch,
         )
-        taken = flow.take()
+        completed = flow.take()
 
         def finish() -> Result:
-            server = bao.lifetimes()
-            warned = replace(taken, warnings=settings.warnings + taken.warnings + server.warnings)
-            result = _finish(settings, warned, watch, store, bao, context, trusted)
+            lifetimes = bao.lifetimes()
+            with_warnings = replace(
+                completed, warnings=settings.warnings + completed.warnings + lifetimes.warnings
+            )
+            result = _finish(settings, with_warnings, watch, store, bao, context, trusted)
             expiries = (
-                *server.expiries,
+                *lifetimes.expiries,
                 *expiries_of_location(settings.target, settings.credentials, environment),
                 *expiry_of_signing_key(settings, signing_key),
             )
             return replace(result, expiries=earliest_first(expiries))
 
-        return taken, finish
+        return completed, finish
 
     try:
-        taken, finish = context.cancellation.wait_for(take, hasty=True)
+        completed, finish = context.cancellation.wait_for(take, hasty=True)
     except BaoBackupError as error:
         result = failed(
             error,
@@ -121,14 +123,15 @@ def execute_backup(
     try:
         return RunOutcome(context.cancellation.wait_for(finish, RETENTION_GRACE), None)
     except InterruptedRunError as error:
-        return RunOutcome(_unfinished(settings, taken, error, context.clock.now()), None)
+        return RunOutcome(_unfinished(settings, completed, error, context.clock.now()), None)
 
 
 def _unfinished(
     settings: RunSettings, taken: CompletedBackup, error: BaoBackupError, now: datetime
 ) -> Result:
-    """The result if the store stopped answering after the receipt: the backup counts."""
-    fault, receipt = f"the store stopped responding after the backup: {error.why}", taken.receipt
+    """Return a successful result for a backup whose store stopped responding after the receipt."""
+    fault = f"the store stopped responding after the backup: {error.why}"
+    receipt = taken.receipt
     return succeeded(
         receipt,
         started=receipt.started or now,
@@ -148,11 +151,13 @@ def _finish(
     context: RunContext,
     trusted: Sequence[PublicKey],
 ) -> Result:
-    """Apply retention, and describe the backup.
+    """Apply retention, and build the backup's result.
 
     Failures are only warnings now: the backup has succeeded.
     """
-    clock, receipt, warnings = context.clock, taken.receipt, taken.warnings
+    clock = context.clock
+    receipt = taken.receipt
+    warnings = taken.warnings
     warnings += watch.describe_loss(settings, receipt.key, credentials_for_commands(settings.credentials))
     if nesting := describe_nesting(store, settings):
         warnings += (nesting,)
@@ -168,22 +173,23 @@ def _finish(
         warnings += (sharing,)
     else:
         warnings += _describe_unmanaged(receipt, store, backups, context.reporter, trusted)
-    stopped = encryption_stopped(backups) is not None
-    warnings += (ENCRYPTION_STOPPED,) * stopped
+    has_stopped_encrypting = encryption_stopped(backups) is not None
+    if has_stopped_encrypting:
+        warnings += (ENCRYPTION_STOPPED,)
     fault = watch.fault or fault
     # Before retention, which may delete the backups that were checked.
     verified, drilled = _find_last_checks(receipt, store, backups, trusted, clock.now())
     retention = None
     if settings.retention is not None:
         if fault:
-            # Nobody knows what the new backup has lost, so nothing may be dropped.
+            # It is unknown whether the new backup has lost data, so nothing may be deleted.
             retention = RetentionOutcome(kept=0, failed=(fault,))
         else:
-            lost: list[str] = []
+            retention_warnings: list[str] = []
             retention = apply_retention(
-                settings.retention, taken, store, backups, bao, context, trusted, lost.append
+                settings.retention, taken, store, backups, bao, context, trusted, retention_warnings.append
             )
-            warnings += tuple(lost)
+            warnings += tuple(retention_warnings)
         warnings += tuple(f"not dropped: {line}" for line in retention.failed)
     elif fault:
         warnings += (fault,)
@@ -196,13 +202,13 @@ def _finish(
         retention=retention,
         keys=_find_keys_proof(receipt, store, backups, context.reporter, trusted),
     )
-    marked = next((backup.key for backup in backups if backup.shrunk), "")
+    shrunk_key = next((backup.key for backup in backups if backup.shrunk), "")
     return replace(
         result,
-        shrunk=marked.rpartition("/")[2],
+        shrunk=shrunk_key.rpartition("/")[2],
         loss=describe_loss(store, backups),
         forked=forked,
-        encryption_stopped=stopped,
+        encryption_stopped=has_stopped_encrypting,
         last_verified=verified,
         last_drilled=drilled.time if drilled else None,
         last_drill_level=drilled.level if drilled else "",
@@ -220,19 +226,22 @@ def _find_last_checks(
     trusted: Sequence[PublicKey],
     now: datetime,
 ) -> tuple[datetime | None, PassedDrill | None]:
-    """When a backup was last verified, and drilled. So a manager learns of checks that it did not start."""
-    full = receipt.verification.level is VerifyLevel.FULL
-    verified = receipt.verification.time if full else last_verification(store, backups, trusted, now)
+    """Return the time of the last verification, and the last passed drill.
+
+    This is how a manager learns of checks that it did not start.
+    """
+    is_full = receipt.verification.level is VerifyLevel.FULL
+    verified = receipt.verification.time if is_full else last_verification(store, backups, trusted, now)
     return verified, last_drill(store, backups, trusted, now)
 
 
 def _list_backups(prefix: str, store: Store, taken: CompletedBackup) -> tuple[tuple[StoredBackup, ...], str]:
-    """The cluster's backups, or why they cannot be listed."""
+    """Return the cluster's backups and "", or no backups and the reason why listing failed."""
     try:
         return catalogue(taken.listed or store.list(prefix), prefix), ""
     except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
-        known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("list", error)
-        return (), f"cannot list the backups: {known.why}"
+        wrapped = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("list", error)
+        return (), f"cannot list the backups: {wrapped.why}"
 
 
 def _describe_unmanaged(
@@ -242,9 +251,9 @@ def _describe_unmanaged(
     reporter: Reporter,
     trusted: Sequence[PublicKey],
 ) -> tuple[str, ...]:
-    """What a change of the document did to earlier backups. An unknown answer does not fail the backup."""
+    """Return warnings about earlier backups that no longer match the document. Errors are only logged."""
     try:
-        return tuple(each.message for each in find_after_change(store, receipt, backups, trusted))
+        return tuple(unmanaged.message for unmanaged in find_after_change(store, receipt, backups, trusted))
     except BaoBackupError as error:
         reporter.report(f"cannot check whether earlier backups still match the document: {error.message}")
         return ()
@@ -257,7 +266,7 @@ def _find_keys_proof(
     reporter: Reporter,
     trusted: Sequence[PublicKey],
 ) -> KeysProof | None:
-    """Whether known keys open the new backup. An unknown answer does not fail the backup."""
+    """Check whether the last tested unseal keys open the new backup. On an error, log it and return None."""
     from bao_backup.flows.attestations.key_proof import find_last_opening, judge_keys
 
     try:
@@ -268,9 +277,9 @@ def _find_keys_proof(
 
 
 def _with_key(settings: RunSettings, clock: Clock) -> RunSettings:
-    """The settings with the backup's key. If they have none, it is made from the time.
+    """Return the settings with a backup key, generating one from the time if they have none.
 
-    Its digits are random: other threads, and other machines, may back up in the same second.
+    The key's ID is random, because other threads or machines may back up in the same second.
     """
     if settings.key:
         return settings

@@ -1,4 +1,4 @@
-"""Serves a backup from a throwaway server: that of a drill, kept running for its caller."""
+"""Serves a backup from a throwaway drill server that keeps running for the caller."""
 
 from __future__ import annotations
 
@@ -31,13 +31,13 @@ class BackupServer:
     token: str = field(repr=False)
     #: Such as "OpenBao 2.7.2".
     release: str
-    #: What the backup has, and this server does not serve.
+    #: The parts of the backup that this server does not serve.
     left_out: tuple[str, ...]
     #: The file that replaces ~/.bao and ~/.vault for clients.
     client_config: Path
 
     def environment(self, own: Mapping[str, str] | None = None) -> dict[str, str]:
-        """The variables `own` (default: ours), with this server in place of all settings of `bao`."""
+        """Return `own` (default: `os.environ`), with this server replacing all settings of `bao`."""
         own = os.environ if own is None else own
         return client_environment(own, self.address, self.token, str(self.client_config))
 

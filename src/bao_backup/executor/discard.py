@@ -1,6 +1,7 @@
-"""The work of `discard`: a mark proves nothing, so the check that failed is repeated before a backup goes.
+"""Deletes one backup, for `discard`. A mark is not proof, so the failed check is repeated first.
 
-Safety backups and break-glass copies need no fault: retention never deletes them, so this is their only way.
+Safety backups and break-glass copies need not be damaged: retention never deletes them, so this is the only
+way to remove them.
 """
 
 from __future__ import annotations
@@ -32,11 +33,11 @@ from bao_backup.flows.verify.reader import check_backup, read_contents
 from bao_backup.flows.verify.source import SnapshotSource, find_receipt
 
 _OF_KEYS = (ArchiveForgedError, RecordsUnreadableError)
-#: Evidence against the backup itself. Every other error means that it was not checked.
+#: The errors that show the backup itself to be damaged. Any other error means that it was not checked.
 _BAD = (*WRONG_BYTES, *_OF_KEYS, DrillFailedError)
-#: The `damage` in the trace of a backup that was discarded without a fault.
+#: The `damage` recorded for a backup that was discarded although it was not damaged.
 NOT_NEEDED = "NotNeeded"
-#: The classes that retention never deletes -> what a person should know before discarding one.
+#: The classes that retention never deletes, with a description for the confirmation prompt.
 _NEVER_PRUNED = {
     PRE_RESTORE_KIND: "a safety backup, which is needed to undo its restore",
     BREAK_GLASS_KIND: "a break-glass copy",
@@ -60,24 +61,27 @@ def discard_backup(
     by: str,
     reason: str,
 ) -> tuple[str, DiscardedBackup]:
-    """Remove the backup if it is bad or lost, or if retention never would. Returns its key and the trace.
+    """Delete a backup that is damaged, lost or exempt from retention. Return its key and the discard record.
 
     Args:
         selected: the cluster's backups.
         name: the backup's key, or a part of it.
-        context: of this run.
-        order_of: gives the keys and the server, for damage that only these show.
-        confirm: gets the key and the fault, and raises unless the backup is to go.
-        by: the person.
-        reason: the person's reason.
+        context: the run's context.
+        drill_request_for: provides the keys and the server, for damage that only they can confirm.
+        confirm: receives the key and the cause, and raises to prevent the deletion.
+        by: the user who discards the backup.
+        reason: the user's reason.
     """
-    store, backup, signing_key = selected.store, selected.find(name), selected.signing_key
+    store = selected.store
+    backup = selected.find(name)
+    signing_key = selected.signing_key
     if is_id_prefix(name) and (lookup := selected.lookup()):
         lookup.named(name, stand_in=False)  # raises if a backup in another target has the same prefix
     backups = selected.backups()
     # The plain and the encrypted form share an ID. If one of them is broken, that one is meant.
     backup = next((form for form in find_backups(backups, name) if form.damaged or form.lost), backup)
-    key, receipt = backup.key, find_receipt(store, backup.key)
+    key = backup.key
+    receipt = find_receipt(store, key)
     refuse_if_held(backup, backups, receipt, context.clock.now())
     body = find_body(store, key)
     fault: BaoBackupError = ObjectNotFoundError(f"read {key}", "the snapshot is missing")
@@ -90,7 +94,7 @@ def discard_backup(
         cause = DiscardCause(fault.reason, fault.why)
     confirm(key, cause)
     context.cancellation.raise_if_cancelled()
-    trace = DiscardedBackup(
+    record = DiscardedBackup(
         time=context.clock.now(),
         by=by,
         reason=reason,
@@ -103,19 +107,23 @@ def discard_backup(
         key,
         body,
         receipt,
-        trace,
+        record,
         signing_key=signing_key,
         evidence_days=selected.retention.evidence_days if selected.retention else EVIDENCE_DAYS,
         warn=lambda text: context.reporter.report(f"warning: {text}"),
     )
-    return key, trace
+    return key, record
 
 
 def _fault_of(
     source: SnapshotSource, order_of: Callable[[SnapshotSource], drill.DrillOrder]
 ) -> BaoBackupError:
-    """What is wrong with the backup now. Raises if it is good, or could not be checked."""
-    key, context = source.stored.key, source.context
+    """Re-check the backup, and return the error that shows its damage.
+
+    Raises if the backup is good, or cannot be checked.
+    """
+    key = source.stored.key
+    context = source.context
     doing = f"discard {key}"
     magic = AGE_MAGIC if is_encrypted(key) else GZIP_MAGIC
     if source.receipt is None and not read_small(source.store, key, len(magic)).startswith(magic):
@@ -124,23 +132,23 @@ def _fault_of(
     try:
         context.reporter.report(f"reading {source.name}")
         decrypted = check_backup(source) is not None
-        marked = damage_inside(source)
-        if marked is not None and not decrypted:
-            read_contents(source)  # it names the recipients
-        if marked is not None and marked.reason == DrillFailedError.reason:
+        mark = damage_inside(source)
+        if mark is not None and not decrypted:
+            read_contents(source)  # raises an error that names the recipients
+        if mark is not None and mark.reason == DrillFailedError.reason:
             drill.execute(replace(order_of(source), canaries=()), source, context)
-        elif marked is not None and marked.reason in {each.reason for each in _OF_KEYS}:
-            order = order_of(source)
-            if order.keys is None:
-                why = f"not checked: the backup is marked as {marked.reason}, which only its keys can confirm"
+        elif mark is not None and mark.reason in {error_type.reason for error_type in _OF_KEYS}:
+            request = order_of(source)
+            if request.keys is None:
+                why = f"not checked: the backup is marked as {mark.reason}, which only its keys can confirm"
                 raise ConfigurationError(doing, why, hint="give --unseal-keys, or the option of its seal")
-            (unsealed,) = order.keys.unseal_all([source], context.cancellation, order.terminal)
+            (unsealed,) = request.keys.unseal_all([source], context.cancellation, request.terminal)
             raise_if_unreadable(source, prove(source, unsealed).records)
     except _BAD as error:
         return error
-    if marked is not None and (stays := damage_inside(source)):
-        why = f"no check here confirms the damage ({stays.reason})"
+    if mark is not None and (remaining_mark := damage_inside(source)):
+        why = f"no check here confirms the damage ({remaining_mark.reason})"
         raise ConfigurationError(doing, why, hint="give all its keys, and the server that failed with it")
-    verify = source.command("verify", short_name(key))
-    hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify}'
+    verify_command = source.command("verify", short_name(key))
+    hint = f'only retention deletes good backups; to clear a false "damaged" flag, run {verify_command}'
     raise ConfigurationError(doing, "the backup is good: it passed verification", hint=hint)

@@ -12,7 +12,7 @@ from bao_backup.flows.verify.reader import download, open_download
 
 
 def download_to(file: Path, copies: Copies, context: RunContext, *, overwrite: bool) -> Contents:
-    """Write the first whole copy into a file, which appears only after it is verified."""
+    """Write the first intact copy into a file, which appears only after it is verified."""
 
     def attempt() -> Contents:
         source = copies.open(

@@ -35,15 +35,15 @@ def apply_retention(
 
     Returns the outcome, including failures.
     """
-    clock, stop, reporter, _ = context
+    clock, cancellation, reporter, _ = context
     try:
         if waiting := count_waiting(backups, policy, clock.now()):
-            some = count_in_words(waiting, "backup")
-            reporter.report(f"retention defers {some} to a later run, to delete in batches")
+            count = count_in_words(waiting, "backup")
+            reporter.report(f"retention defers {count} to a later run, to delete in batches")
             return RetentionOutcome(kept=len(backups))
         cluster_id = taken.receipt.cluster.id
         plan, unread, receipts = justified_plan(
-            store, backups, policy, clock.now(), cluster_id=cluster_id, trusted=trusted, stop=stop
+            store, backups, policy, clock.now(), cluster_id=cluster_id, trusted=trusted, stop=cancellation
         )
         plan = sparing(plan, taken.receipt.key)
         if plan.dropped:
@@ -54,7 +54,7 @@ def apply_retention(
         outcome = prune.carry_out(
             store,
             plan,
-            stop,
+            cancellation,
             on_locked=lambda error: reporter.report(f"retention: {error.message}"),
             unread=unread,
             receipts=receipts,
@@ -72,18 +72,18 @@ def apply_retention(
 
 
 def _server_clock_offset(bao: Bao, clock: Clock) -> timedelta | None:
-    """How far the server's clock is ahead of this machine's. None if no leader reports its time."""
+    """Return how far the server's clock is ahead of ours, or None if no leader reports its time."""
     try:
         leader = bao.find_leader()
         before = clock.now()
-        theirs = bao.server_time(leader)
+        server_time = bao.server_time(leader)
     except BaoBackupError:
         return None
-    return None if theirs is None else clock_offset(before, theirs, clock.now())
+    return None if server_time is None else clock_offset(before, server_time, clock.now())
 
 
 def _store_clock_offset(store: Store, taken: CompletedBackup, clock: Clock) -> timedelta | None:
-    """How far the store's clock is ahead of this machine's, measured by the receipt of this run."""
+    """Return how far the store's clock is ahead of ours, or None if this run wrote no receipt to measure."""
     written = taken.receipt.finished
     if taken.found or written is None:
         return None

@@ -1,8 +1,7 @@
-"""The frame of every executor: settings, signals, the deadline, and a result in every case.
+"""The runner that all executors share. It loads the settings, and handles signals and the deadline.
 
-The one place where a run's warnings reach the terminal and its result.
-
-Writes a run's result into a file, such as a Job's termination message.
+However the run ends, the runner prints its warnings and writes its result to a file, such as a Job's
+termination message.
 """
 
 from __future__ import annotations
@@ -54,7 +53,7 @@ class Outcome(Protocol):
         ...
 
     def _replace(self, *, result: Result = ...) -> Self:
-        """The same with another result."""
+        """Return a copy with another result."""
         ...
 
 
@@ -81,13 +80,13 @@ def run_framed(  # noqa: PLR0913 - most are keywords
     Args:
         load: reads the settings. Its errors are failures of the run.
         run: the run. Its deadline starts when the settings are loaded.
-        fail: makes the outcome of a failed run, from the error and the times of its start and end.
+        build_failure: builds the outcome of a failed run from the error, start time and end time.
         doing: the action, for error messages: "back up".
         result_file: where to write the result; None: nowhere.
-        last: the process ends after this run, so it ignores signals once the result is written.
+        exits_after: the process exits after this run, so it ignores signals once the result is written.
         clock: the time.
         reporter: receives the progress.
-        deadline_setting: what sets the deadline, for its hint. By default that of a backup.
+        deadline_setting: the option or field that the timeout's hint names. By default that of a backup.
 
     Raises ConfigurationError, before the run starts, if the folder for the result does not exist.
     Raises InternalError if the result cannot be written.
@@ -107,18 +106,19 @@ def run_framed(  # noqa: PLR0913 - most are keywords
             if isinstance(error, KeyboardInterrupt | SystemExit):
                 raise
             # A library in another language may raise a BaseException. The result must be written anyway.
-            known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
-            outcome = fail(known, started, clock.now())
-        outcome = outcome._replace(result=replace(publish_warnings(outcome.result), by=current_user()))
+            wrapped = error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
+            outcome = fail(wrapped, started, clock.now())
+        result = replace(publish_warnings(outcome.result), by=current_user())
+        outcome = outcome._replace(result=result)
         if result_file is not None:
             leave_result(result_file, outcome.result)
     return outcome
 
 
 def publish_warnings(result: Result) -> Result:
-    """Print the result's own warnings, and return it with those that were reported on the way, too.
+    """Print the result's warnings, and return it with all warnings collected during the run.
 
-    Without `collecting_warnings`, the result is the caller's to show.
+    Outside `collecting_warnings`, nothing is printed or added: the caller shows the result.
     """
     if not is_collecting():
         return result
@@ -130,7 +130,7 @@ def publish_warnings(result: Result) -> Result:
 
 @contextmanager
 def failure_left_in(file: Path | None, started: datetime) -> Iterator[None]:
-    """Write an error that is raised inside into `file`, too, as the result of a run that began then."""
+    """Write a BaoBackupError raised in this context to `file` as a failed result, and re-raise it."""
     try:
         yield
     except BaoBackupError as error:
@@ -141,14 +141,14 @@ def failure_left_in(file: Path | None, started: datetime) -> Iterator[None]:
 
 
 def check_folder_of(file: Path) -> None:
-    """Raise ConfigurationError if the result's folder is missing. One that hangs fails only the writing."""
+    """Raise ConfigurationError if the result's folder is missing. If it hangs, only the write fails."""
     with suppress(TimeoutError):
         if not within(FILE_SECONDS, file.parent.is_dir):
             raise ConfigurationError(f"write the result {file}", "the folder does not exist")
 
 
 def leave_result(file: Path, result: Result) -> None:
-    """Write the result. Raises InternalError, with the result in its hint, if that fails."""
+    """Write the result with a timeout. On failure, raise InternalError with the result in its hint."""
     try:
         within(FILE_SECONDS, lambda: write_result(file, result))
     except OSError as error:

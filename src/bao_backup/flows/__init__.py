@@ -1,4 +1,4 @@
 """The procedures of the executor and the manager, step by step.
 
-Flows only use ports. They never import an adapter, and never name a vendor.
+Flows only use ports. They never import an adapter, and never name a vendor. Start with `backup`.
 """

@@ -16,14 +16,14 @@ T = TypeVar("T")
 
 #: Seconds that a cancelled run has to clean up: more than the abort of an upload, less than `serve` waits.
 GRACE = 15.0
-#: Work that has not noticed Ctrl-C after so many seconds is blocked.
+#: Work that has not noticed Ctrl-C after this many seconds is considered blocked.
 NOTICE_WITHIN = 2.0
-#: A waiting run notices a cancellation after at most so many seconds.
+#: A waiting run notices a cancellation after at most this many seconds.
 LONGEST_NAP = 0.1
 
 
 class Cancellation:
-    """A request to end the run, and its deadline. Flows check it at each chunk and in each wait.
+    """The cancellation token of a run, with its deadline. Flows check it at each chunk and in each wait.
 
     Any thread may use it.
 
@@ -37,7 +37,9 @@ class Cancellation:
         self._limit = seconds
         self._deadline = None if seconds is None else clock.monotonic() + seconds
         self._setting: str | None = ""
-        self._asked = self._by_person = self._noticed = False
+        self._asked = False
+        self._by_person = False
+        self._noticed = False
         self._why = ""
         self._closers: list[Callable[[], None]] = []
         self._pause_limit: float | None = None
@@ -46,24 +48,27 @@ class Cancellation:
     def cancel(self, why: str, *, by_person: bool = False) -> None:
         """Cancel the run. Safe in a signal handler. Only the first reason counts."""
         if not self._asked:
-            self._why, self._by_person = why, by_person
+            self._why = why
+            self._by_person = by_person
             self._asked = True
         self.wake()
 
     def limit(self, seconds: float | None, setting: str | None = "") -> None:
-        """Set the deadline to so many seconds from now, or with None to never.
+        """Set the deadline to `seconds` from now. None removes it.
 
-        `setting` names its source, if no backup's. None: nobody can set it.
+        `setting` is the option or field that the timeout error advises to raise. "" selects the default hint,
+        which is for backups. None means that the timeout is not configurable.
         """
-        self._limit, self._setting = seconds, setting
+        self._limit = seconds
+        self._setting = setting
         self._deadline = None if seconds is None else self._clock.monotonic() + seconds
 
     def limit_pauses(self, seconds: float) -> None:
-        """Let `wait_for` give up work that makes no progress for so long. For runs without a deadline."""
+        """Make `wait_for` abort work that makes no progress for `seconds`. For runs without a deadline."""
         self._pause_limit = seconds
 
     def wake(self) -> None:
-        """Call the functions of `closing`, which end blocked reads."""
+        """Interrupt blocked reads by calling the callbacks registered with `close_on_cancel`."""
         for close in tuple(self._closers):
             close()
 
@@ -74,22 +79,23 @@ class Cancellation:
 
     @contextmanager
     def paused(self) -> Iterator[None]:
-        """Stop the deadline while a person is asked; a signal still cancels."""
-        begun, deadline = self._clock.monotonic(), self._deadline
+        """Suspend the deadline while the user is prompted. A signal still cancels the run."""
+        paused_at = self._clock.monotonic()
+        deadline = self._deadline
         self._deadline = None
         try:
             yield
         finally:
             if deadline is not None:
-                self._deadline = deadline + self._clock.monotonic() - begun
+                self._deadline = deadline + self._clock.monotonic() - paused_at
 
     def error(self) -> BaoBackupError | None:
-        """The reason why the run must end now. None if it may continue. To ask counts as progress."""
+        """Return the error that must end the run, or None to continue. Each call counts as progress."""
         self._checked = time.monotonic()
         return self.peek()
 
     def peek(self) -> BaoBackupError | None:
-        """As `error`, for a thread that only waits for the work."""
+        """Like `error`, but does not count as progress. For a thread that only waits for the work."""
         if self._asked:
             self._noticed |= threading.current_thread() is not threading.main_thread()
             return InterruptedRunError("finish the run", self._why)
@@ -109,21 +115,27 @@ class Cancellation:
     def wait_for(
         self, work: Callable[[], T], grace: float = GRACE, *, reads_only: bool = False, hasty: bool = False
     ) -> T:
-        """Do the work in a thread, so that the run ends also while a system call or a library is blocked.
+        """Run `work` in a thread, so that the run can end even while a system call or a library blocks.
 
-        Raises the work's error, or this run's if the work outlasts it by `grace` seconds. Work that only
-        reads gets no grace after a signal. `hasty` work gets none after Ctrl-C if it is blocked.
+        Raises the work's error, or the cancellation error if the work is still running `grace` seconds after
+        the cancellation. `read_only` work gets no grace after a signal. With `abandon_if_blocked`, work that
+        has not noticed Ctrl-C gets only `BLOCKED_AFTER_SECONDS`.
         """
-        returned: list[T] = []
+        results: list[T] = []
         self._checked = time.monotonic()
-        call, ended_at = Call(lambda: returned.append(work())), None
+        call = Call(lambda: results.append(work()))
+        cancelled_at = None
         try:
             while not call.has_ended():
                 if (error := self.peek()) is not None:
-                    ended_at = ended_at or time.monotonic()
-                    is_blocked = hasty and self._by_person and not self._noticed
-                    left = NOTICE_WITHIN if is_blocked else 0 if reads_only and self._asked else grace
-                    if time.monotonic() >= ended_at + left:
+                    cancelled_at = cancelled_at or time.monotonic()
+                    if hasty and self._by_person and not self._noticed:
+                        effective_grace = NOTICE_WITHIN
+                    elif reads_only and self._asked:
+                        effective_grace = 0
+                    else:
+                        effective_grace = grace
+                    if time.monotonic() >= cancelled_at + effective_grace:
                         raise error
                 elif self._pause_limit and time.monotonic() - self._checked > self._pause_limit + grace:
                     self.cancel("the run made no progress")
@@ -136,21 +148,21 @@ class Cancellation:
             call.has_ended(grace)
             raise
         call.raise_its_error()
-        return returned[0]
+        return results[0]
 
     def wait(self, seconds: float) -> None:
-        """Wait. Raises an error as soon as the run is cancelled or its deadline passes."""
+        """Sleep for `seconds`. Raises as soon as the run is cancelled or its deadline passes."""
         until = time.monotonic() + seconds
         self.raise_if_cancelled()
         # Sleep for short times, to notice a signal that arrives just before. An Event would not be safe: the
         # signal handler may interrupt the thread that holds its lock.
-        while (left := until - time.monotonic()) > 0:
-            time.sleep(min(left, LONGEST_NAP))
+        while (remaining := until - time.monotonic()) > 0:
+            time.sleep(min(remaining, LONGEST_NAP))
             self.raise_if_cancelled()
 
     @contextmanager
     def closing(self, close: Callable[[], None]) -> Iterator[None]:
-        """Inside, a cancellation or the deadline also calls `close`, which must end a blocked read."""
+        """Call `close` if the run is cancelled or times out within this context. It must unblock a read."""
         self._closers.append(close)
         remaining = self.remaining
         alarm = threading.Timer(remaining, self.wake) if remaining is not None else None

@@ -1,7 +1,4 @@
-"""Waits for a cluster's leader.
-
-Finds out why a server ended a snapshot before its end.
-"""
+"""Waits for a cluster's leader and for its rate limits, and diagnoses a snapshot that it truncated."""
 
 from __future__ import annotations
 
@@ -17,29 +14,28 @@ from bao_backup.core.values import Value
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Bao
 
-#: The longest pause between two attempts, in seconds.
+#: The maximum delay between two attempts, in seconds.
 LONGEST_PAUSE = 5.0
-#: An election ends within so many seconds. Then the wait says what else may be wrong.
+#: The time that an election may take. After it, the wait reports other possible causes.
 ELECTION = 10.0
 
 
 class LeaderRetryPolicy(Value, frozen=True, kw_only=True):
     """How long to wait for a leader, in seconds. The run's deadline limits everything."""
 
-    #: Between the first attempts; later pauses are longer.
+    #: The delay between the first attempts; later delays are longer.
     pause: float = 1.0
     leader_wait: float = 300.0
-    #: The same where the addresses seem to be wrong: DNS may be late, or an election under way.
+    #: The limit if the addresses seem wrong: DNS may be lagging, or an election in progress.
     wrong_address_wait: float = 10.0
-    #: The same where every connection is refused, if that is less. Then a person waits, who is told of the
-    #: option --wait.
+    #: The limit if every connection is refused. Set for interactive runs; the message then mentions --wait.
     refused_wait: float = inf
-    #: The same where no server is initialised, if that is less.
+    #: The limit if no server is initialised. None of these limits extends `leader_wait`.
     uninitialized_wait: float = inf
 
 
 def pause_for_rate_limit(context: RunContext, seconds: float, why: str) -> None:
-    """Wait before a refused request is repeated. Raises InterruptedRunError if the run must end."""
+    """Wait before retrying a rate-limited request. Raises InterruptedRunError if the run must end."""
     context.reporter.report(f"{why}; retrying in {seconds:g} s")
     context.cancellation.wait(seconds)
 
@@ -52,54 +48,58 @@ def wait_for_leader(
     advise: Callable[[LeaderError], str] = lambda error: error.hint,
     known: Leader | None = None,
 ) -> Leader:
-    """Ask the servers until there is a leader. From here on, `bao` waits for rate limits within this run.
+    """Poll the servers until there is a leader, and return it.
 
-    Each new reason to wait is reported once. If only a person can end the wait, the hint of `advise` comes
-    with it. Shortly before the run's deadline, the wait ends with the servers' last answers. The leader is
-    reported, unless it is the `known` one and answered at once.
+    Each new reason to wait is reported once, with the hint from `hint_for` if the user has to act. The leader
+    is reported, unless it is the `previous` one and responded immediately. As a side effect, `bao` waits out
+    rate limits within this run from now on.
 
-    Raises LeaderError after the wait, or at once if waiting does not help.
+    Raises the last LeaderError when the wait times out, shortly before the run's deadline, or immediately if
+    waiting cannot help.
     """
     clock, cancellation, reporter, _ = context
     bao.set_pause(partial(pause_for_rate_limit, context))
-    begun = clock.monotonic()
-    reported, suggested, first_index = "", "", 0
+    started = clock.monotonic()
+    reported_cause = ""
+    reported_hint = ""
+    first_index = 0
     while True:
         try:
             leader = bao.find_leader()
         except LeaderError as error:
-            waited = clock.monotonic() - begun
+            waited = clock.monotonic() - started
             first_index = first_index or error.raft_index
             if waited >= ELECTION and error.raft_index:
                 error.hint = decide_cause(error.hint, first_index, error.raft_index)
-                if error.hint != suggested:
+                if error.hint != reported_hint:
                     reporter.report(f"no leader after {waited:.0f} s: {error.hint}")
-                    suggested = error.hint
-            nap = min(max(policy.pause, waited / 10), LONGEST_PAUSE)
+                    reported_hint = error.hint
+            delay = min(max(policy.pause, waited / 10), LONGEST_PAUSE)
             remaining = cancellation.remaining
-            out_of_time = remaining is not None and remaining <= nap
-            allowed, more = _limit(policy, error)
-            if not error.transient or waited >= allowed or out_of_time:
+            out_of_time = remaining is not None and remaining <= delay
+            max_wait, note = _limit(policy, error)
+            if not error.transient or waited >= max_wait or out_of_time:
                 raise
-            if error.why != reported:
-                waiting = f"waiting for a leader: {error.why} (up to {allowed:g} s{more})"
-                reported = error.why
+            if error.why != reported_cause:
+                message = f"waiting for a leader: {error.why} (up to {max_wait:g} s{note})"
+                reported_cause = error.why
                 if error.refused or error.hint in REQUIRED_ACTIONS:
                     # On one line: `trigger --wait` shows only the last line of a Job's log.
-                    waiting, suggested = f"{waiting}; {advise(error)}", error.hint
-                reporter.report(waiting)
+                    message = f"{message}; {advise(error)}"
+                    reported_hint = error.hint
+                reporter.report(message)
             try:
-                cancellation.wait(nap)
-            except DeadlineError:  # a pause may last longer than it should
+                cancellation.wait(delay)
+            except DeadlineError:  # a sleep may overrun
                 raise error from None
         else:
-            if reported or known is None or (known.address, known.ip) != (leader.address, leader.ip):
+            if reported_cause or known is None or (known.address, known.ip) != (leader.address, leader.ip):
                 reporter.report(f"the leader is {leader.address}, version {leader.version or 'unknown'}")
             return leader
 
 
 def _limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
-    """The seconds to wait after this error, and a remark on them."""
+    """Return the maximum wait after this error in seconds, and a note to append to the message."""
     if isinstance(error, ServerAddressError):
         return min(policy.leader_wait, policy.wrong_address_wait), ""
     if error.uninitialized:
@@ -110,10 +110,10 @@ def _limit(policy: LeaderRetryPolicy, error: LeaderError) -> tuple[float, str]:
 
 
 def explain_early_end(error: ArchiveTruncatedError, bao: Bao, leader: Leader) -> BaoBackupError:
-    """The error for an archive that ended early, though the server closed the stream as if it were whole.
+    """Return the error for an archive that is truncated although the server closed the stream normally.
 
     A server with an automatic seal does so when the key service does not encrypt the checksums at the end. It
-    neither answers with an error nor logs one (seen on OpenBao 2.6.2 and 2.7.2).
+    neither returns an error nor logs one (seen on OpenBao 2.6.2 and 2.7.2).
     """
     try:
         seal = bao.seal(leader)

@@ -14,5 +14,5 @@ class RunContext(NamedTuple):
     clock: Clock
     cancellation: Cancellation
     reporter: Reporter
-    #: The private keys that decrypt backups, from `wiring.identities_in`.
+    #: The private keys that decrypt backups, from `wiring.load_identities`.
     identities: tuple[object, ...] = ()

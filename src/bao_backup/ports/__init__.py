@@ -1,8 +1,8 @@
-"""The ports of the flows: one protocol for each external system, with the promises of every implementation.
+"""The ports that flows use: one protocol for each external system, with the contract of its adapters.
 
-Only types here: never an implementation, never a vendor's name. Each port has one conformance
-suite in `tests/contracts`, which every adapter joins. `ports.runtime` is for managers and `ports.drill` for
-restore drills: backups do not load them.
+This package holds only types: no implementations, and no vendor names. Each port has one conformance suite in
+`tests/contracts`, which every adapter must pass. Start with `store` and `bao`. `runtime` is for managers and
+`drill` for restore drills: backups do not load them.
 """
 
 from bao_backup.ports.bao import Bao, SnapshotStream

@@ -7,19 +7,19 @@ from typing import Protocol
 
 
 class Clock(Protocol):
-    """The time, and waiting."""
+    """A source of wall-clock and monotonic time."""
 
     def now(self) -> datetime:
-        """Aware, in UTC."""
+        """Return the current time, aware and in UTC."""
         ...
 
     def monotonic(self) -> float:
-        """Seconds, for durations and deadlines."""
+        """Return monotonic seconds, for durations and deadlines."""
         ...
 
 
 class Detail(str):
-    """A message about a routine step. Logs have it; a command may keep it for --verbose."""
+    """A message about a routine step. Logs include it; a command may show it only with --verbose."""
 
     __slots__ = ()
 
@@ -28,16 +28,19 @@ class Reporter(Protocol):
     """Receives the progress of a run: a terminal, a log, or nothing."""
 
     def report(self, message: str) -> None:
-        """Report one thing that happened, or begins."""
+        """Report an event, or the start of a step."""
         ...
 
     def progress(self, size: int, total: int | None = None) -> None:
-        """Take the number of bytes so far in this attempt, and of all bytes where that is known.
+        """Report the bytes transferred so far in this attempt, and the total if it is known.
 
-        Called for each chunk: be quick.
+        Called for each chunk, so it must be fast.
         """
         ...
 
     def waiting(self, whom: str) -> None:
-        """The run waits for `whom`, such as "the server", until the next progress. May be repeated."""
+        """Report that the run is waiting for `peer`, such as "the server", until the next `progress` call.
+
+        May be called repeatedly.
+        """
         ...

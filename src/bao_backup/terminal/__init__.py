@@ -1,4 +1,4 @@
-"""Tables, progress and confirmations on a terminal.
+"""Terminal input and output: tables, errors, warnings, progress, prompts, and foreground child processes.
 
-Never prints a secret, and never decides. Start with `output`.
+This package never prints a secret, and makes no decisions. Start with `output`.
 """

@@ -22,7 +22,7 @@ _TYPED = (signal.SIGINT, signal.SIGQUIT)
 
 @contextmanager
 def controlling_terminal() -> Iterator[int | None]:
-    """A descriptor of this process's terminal, also if standard input is a pipe. None without one."""
+    """Yield a descriptor of the controlling terminal, even if stdin is a pipe, or None without one."""
     terminal = None
     with suppress(OSError):
         terminal = os.open("/dev/tty", os.O_RDWR)
@@ -41,20 +41,20 @@ def run_child(
     is_shell: bool,
     grace: int = 10,
 ) -> int:
-    """Run it to its end, and return its exit code; after a signal 128 and its number, as shells do.
+    """Run a command and return its exit code, or 128 plus the number of the signal that killed it.
 
-    Ctrl-C is for the child alone. SIGTERM and SIGHUP are passed on, and end it within `grace` seconds. Call
-    this in the main thread. Raises ConfigurationError if the command cannot be started.
+    Ctrl-C affects only the child. SIGTERM and SIGHUP are forwarded, and the child is killed after `grace`
+    seconds. Call this in the main thread. Raises ConfigurationError if the command cannot be started.
     """
     with controlling_terminal() as terminal:
         modes = _modes(terminal)
         child: subprocess.Popen[bytes] | None = None
-        early: list[int] = []
+        pending_signals: list[int] = []
 
-        def pass_on(number: int, _frame: FrameType | None = None) -> None:
+        def forward_signal(number: int, _frame: FrameType | None = None) -> None:
             acknowledge_interrupt()
             if child is None:
-                early.append(number)
+                pending_signals.append(number)
             elif number == signal.SIGALRM:
                 child.kill()
             elif number not in _TYPED:
@@ -64,10 +64,10 @@ def run_child(
             elif not _in_foreground(terminal):
                 child.send_signal(number)
 
-        with _handling(pass_on):
+        with _handling(forward_signal):
             child = _start(command, environment, stdin, signal.SIGHUP if is_shell else signal.SIGKILL)
-            for number in early:
-                pass_on(number)
+            for number in pending_signals:
+                forward_signal(number)
             code = child.wait()
         if code < 0 and terminal is not None and modes is not None:
             _take_back(terminal, modes)
@@ -77,7 +77,8 @@ def run_child(
 def _start(
     command: Sequence[str], environment: Mapping[str, str], stdin: int | None, at_our_end: int
 ) -> subprocess.Popen[bytes]:
-    prctl, parent = ctypes.CDLL(None).prctl, os.getpid()
+    prctl = ctypes.CDLL(None).prctl
+    parent = os.getpid()
 
     def end_with_parent() -> None:
         prctl(_PR_SET_PDEATHSIG, at_our_end, 0, 0, 0)
@@ -89,7 +90,7 @@ def _start(
             command,
             env=environment,
             stdin=stdin,
-            # Ours are not inheritable. The user's must stay open, as those of `<(...)`.
+            # Our descriptors are not inheritable. The user's, such as those of `<(...)`, must stay open.
             close_fds=False,
             preexec_fn=end_with_parent,  # noqa: PLW1509 - it takes no lock
         )
@@ -102,7 +103,7 @@ def _start(
 def _handling(handler: Callable[[int, FrameType | None], None]) -> Iterator[None]:
     """Handle the signals that would end this process. Under nohup, SIGHUP stays ignored."""
     numbers = (*_TYPED, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
-    before = {
+    previous_handlers = {
         number: signal.signal(number, handler)
         for number in numbers
         if number != signal.SIGHUP or signal.getsignal(number) is not signal.SIG_IGN
@@ -111,8 +112,8 @@ def _handling(handler: Callable[[int, FrameType | None], None]) -> Iterator[None
         yield
     finally:
         signal.alarm(0)
-        for number, old in before.items():
-            signal.signal(number, old)
+        for number, previous in previous_handlers.items():
+            signal.signal(number, previous)
 
 
 def _in_foreground(terminal: int | None) -> bool:
@@ -122,19 +123,22 @@ def _in_foreground(terminal: int | None) -> bool:
 
 
 def _modes(terminal: int | None) -> list[int | list[bytes | int]] | None:
-    """The modes of the terminal, if this process is in its foreground."""
+    """Return the terminal's modes, or None if this process is not in its foreground."""
     return termios.tcgetattr(terminal) if terminal is not None and _in_foreground(terminal) else None
 
 
 def _take_back(terminal: int, modes: list[int | list[bytes | int]]) -> None:
-    """A shell that was killed leaves the terminal without echo, and with a dead foreground group."""
-    before = signal.signal(signal.SIGTTOU, signal.SIG_IGN)
+    """Restore the terminal's foreground group and modes after the child was killed.
+
+    A killed shell leaves the terminal without echo, and with a dead foreground group.
+    """
+    previous_handler = signal.signal(signal.SIGTTOU, signal.SIG_IGN)
     with suppress(OSError, termios.error):  # the terminal was closed
         if not _is_alive(os.tcgetpgrp(terminal)):
             os.tcsetpgrp(terminal, os.getpgrp())
         if _in_foreground(terminal):
             termios.tcsetattr(terminal, termios.TCSANOW, modes)
-    signal.signal(signal.SIGTTOU, before)
+    signal.signal(signal.SIGTTOU, previous_handler)
 
 
 def _is_alive(group: int) -> bool:

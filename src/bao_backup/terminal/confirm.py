@@ -1,4 +1,4 @@
-"""Asks a person for confirmation on the terminal."""
+"""Prompts the user for confirmation on the terminal."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ POLL_INTERVAL = 0.1
 
 
 def is_terminal() -> bool:
-    """Whether standard input and standard error are terminals, so that a person can answer."""
+    """Whether standard input and standard error are terminals, so that the user can answer."""
     return all(stream is not None and stream.isatty() for stream in (sys.stdin, sys.stderr))
 
 
 def ask(question: str, yes: Container[str], stop: Cancellation) -> bool:
-    """Ask, and return whether the answer is one of `yes`. An empty answer and the end of the input mean no.
+    """Prompt the user, and return whether the answer is an accepted one. An empty answer or EOF means no.
 
-    Earlier input is discarded. Raises the error of `stop` when the run is cancelled.
+    Type-ahead is discarded. Raises InterruptedRunError if the run is cancelled.
     """
     with suppress(termios.error, OSError, ValueError):  # standard input is not a terminal
         termios.tcflush(sys.stdin, termios.TCIFLUSH)

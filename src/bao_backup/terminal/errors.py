@@ -1,8 +1,7 @@
-"""Lays out an error: one line for scripts and logs, a line for each part at a terminal.
+"""Formats errors and their hints: one line for scripts and logs, several lines on a terminal.
 
-Turns a hint's `pip install` into the command that installs into this program's own environment.
-
-Users' `pip` belongs to another Python if pipx, uv or a package has installed bao-backup.
+A `pip install` in a hint is rewritten to install into this program's own environment: the user's `pip`
+belongs to another Python if bao-backup was installed with pipx, uv or a system package.
 """
 
 from __future__ import annotations
@@ -29,25 +28,26 @@ def errors_go_to_terminal() -> bool:
 
 
 def format_error(error: BaoBackupError, *, terminal: bool, with_hint: bool = True) -> str:
-    """The text of an error of this process."""
+    """Format an error raised in this process."""
     if not terminal:
         return f"bao-backup: {error.reason}: {error.message if with_hint else error.summary}"
     return _lines(error.reason, error.headline, error.causes, error.hint if with_hint else "")
 
 
 def format_run_error(reason: str, message: str, *, terminal: bool) -> str:
-    """The text of an error that a manager's run reported. A status has only its reason and its message."""
+    """Format the error of a manager's run, for which the status has only a reason and a message."""
     if not terminal:
         return f"bao-backup: {reason}: {message}"
     headline, _, rest = message.partition(": ")
     if not (headline.startswith(CANNOT) and rest):
-        headline, rest = "the run failed", message
+        headline = "the run failed"
+        rest = message
     cause, _, hint = rest.partition("; ")
     return _lines(reason, headline, (cause,), hint)
 
 
 def _lines(reason: str, headline: str, causes: tuple[str, ...], hint: str) -> str:
-    # No wrapping and no final full stop: hints end in commands that people paste.
+    # No wrapping and no final full stop: hints end in commands that users paste.
     lines = [f"Error: {headline} ({reason})", _CAUSE + f"\n{' ' * len(_CAUSE)}".join(causes)]
     if hint:
         lines.append(_HINT + hint)
@@ -55,7 +55,7 @@ def _lines(reason: str, headline: str, causes: tuple[str, ...], hint: str) -> st
 
 
 def with_install_commands(hint: str) -> str:
-    """The hint, with each of our `pip install` commands in the form that works here."""
+    """Rewrite the hint's `pip install` commands so that they install into this environment."""
     return _INSTALL.sub(_install_command, hint)
 
 
@@ -77,7 +77,7 @@ def _installer() -> str:
 
 
 def _requirement(extras: str) -> str:
-    """What pip needs to install these extras from this program's origin: an index, git, a folder or a wheel.
+    """Return the pip requirement for these extras from this program's origin: index, git, folder or wheel.
 
     Source: PyPA specifications, "Recording the Direct URL Origin of installed distributions".
     """
@@ -95,7 +95,7 @@ def _requirement(extras: str) -> str:
         return f"'{name}[{extras}]'"  # from an index, which has the extras, too
     if vcs := origin.get("vcs_info"):
         url = url.replace("file:///", "file://localhost/", 1)  # older pip demands a host
-        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # the same commit: this must be no upgrade
+        url = f"{vcs['vcs']}+{url}@{vcs['commit_id']}"  # pin the commit, to avoid an upgrade
     if origin.get("subdirectory"):
         url += f"#subdirectory={origin['subdirectory']}"
     if not url.startswith("file:") or "#" in url:

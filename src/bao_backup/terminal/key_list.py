@@ -18,7 +18,7 @@ BATCH = 1000
 
 
 class KeyList:
-    """Collects keys while a snapshot is read, and prints them once the snapshot is proven.
+    """Collects keys while a snapshot is read, and prints them once the snapshot is verified.
 
     Key names are sensitive: the file is temporary, has no name, and disappears with the process.
     All methods raise InternalError if the disk fails.
@@ -34,7 +34,10 @@ class KeyList:
         return self
 
     def __exit__(
-        self, _type: type[BaseException] | None, _error: BaseException | None, _where: TracebackType | None
+        self,
+        _type: type[BaseException] | None,
+        _error: BaseException | None,
+        _traceback: TracebackType | None,
     ) -> None:
         self._file.raw.close()  # without flushing: the rest is not needed, and may not fit on the disk
 
@@ -52,7 +55,7 @@ class KeyList:
             write_out("\n".join(f"{size:>10}  {key}" for size, key in batch))
 
     def print_json(self, before: object) -> None:
-        """Print one JSON document: the fields of `before`, then `keys`."""
+        """Print one JSON document: the fields of `header`, then `keys`."""
         fields = msgspec.json.format(msgspec.json.encode(before), indent=2).decode()
         write_out(f'{fields.removesuffix("}").rstrip()},\n  "keys": [')
         pending = ""

@@ -31,51 +31,55 @@ def print_long_table(
     empty: str = "",
 ) -> None:
     """Print a row for each item, as `print_table` does. The items are iterated up to three times."""
-    first = [row(item) for item in islice(items, ROWS + 1)]
-    if len(first) <= ROWS:
-        print_table(columns, first, right=right, text=text, optional=optional, empty=empty)
+    first_rows = [row(item) for item in islice(items, ROWS + 1)]
+    if len(first_rows) <= ROWS:
+        print_table(columns, first_rows, right=right, text=text, optional=optional, empty=empty)
         return
     widths = [len(name) for name in columns]
     for item in items:
         widths = [max(width, len(one_line(cell))) for width, cell in zip(widths, row(item), strict=True)]
-    form = GAP.join(
+    row_format = GAP.join(
         f"{{:{'>' if name in right else '<'}{width}}}" for name, width in zip(columns, widths, strict=True)
     )
-    write_lines(form.format(*map(one_line, cells)).rstrip() for cells in chain([columns], map(row, items)))
+    rows = chain([columns], map(row, items))
+    write_lines(row_format.format(*map(one_line, cells)).rstrip() for cells in rows)
 
 
 def print_json_list(items: Iterable[Any], *, name: str = "", before: Mapping[str, Any] | None = None) -> None:
-    """Print a list as `print_json` does. With `name`, it is the last field of an object, after `before`."""
-    empty = _indented({**(before or {}), name: []} if name else [])
-    head, _, tail = empty.rpartition("[]")
+    """Print a list as `print_json` does. With `name`, it is the last field of an object, after `header`."""
+    skeleton = _indented({**(before or {}), name: []} if name else [])
+    head, _, tail = skeleton.rpartition("[]")
     write_lines(_json_lines(iter(items), head, tail, "  " if name else ""))
 
 
 def write_lines(lines: Iterable[str]) -> None:
-    """Print lines on standard output, many with one call."""
-    batch, size = [], 0
+    """Print lines on standard output, in batches."""
+    batch = []
+    size = 0
     for line in lines:
         batch.append(line)
         size += len(line) + 1
         if size >= _WRITTEN:
             write_out("\n".join(batch))
-            batch, size = [], 0
+            batch = []
+            size = 0
     if batch:
         write_out("\n".join(batch))
 
 
 def _json_lines(items: Iterator[Any], head: str, tail: str, indent: str) -> Iterator[str]:
-    inner = f"{indent}  "
-    texts = (inner + _indented(item).replace("\n", f"\n{inner}") for item in items)
-    last = next(texts, None)
-    if last is None:
+    """Yield the lines of a JSON array of the items, between `head` and `tail`."""
+    item_indent = f"{indent}  "
+    texts = (item_indent + _indented(item).replace("\n", f"\n{item_indent}") for item in items)
+    pending = next(texts, None)
+    if pending is None:
         yield f"{head}[]{tail}"
         return
     yield f"{head}["
     for text in texts:
-        yield f"{last},"
-        last = text
-    yield f"{last}\n{indent}]{tail}"
+        yield f"{pending},"
+        pending = text
+    yield f"{pending}\n{indent}]{tail}"
 
 
 def _indented(value: Any) -> str:

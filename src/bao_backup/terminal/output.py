@@ -1,4 +1,4 @@
-"""Prints the answers of commands (tables for people, JSON for machines), messages and errors."""
+"""Prints the output of commands, as tables or JSON, and their messages and errors."""
 
 from __future__ import annotations
 
@@ -32,7 +32,10 @@ _LOOK_SECONDS = 2.0
 
 
 class ShareablePath(click.Path):
-    """A path that may be on a share that hangs. Then the run's deadline ends the wait, and tells somebody."""
+    """A path parameter whose validation is skipped if it hangs, as on a dead network share.
+
+    The run then hits its own deadline, and reports the failure.
+    """
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
         try:
@@ -42,12 +45,12 @@ class ShareablePath(click.Path):
 
 
 def bound_paths(command: click.Command) -> None:
-    """Let none of the command's paths block it before its deadline runs."""
+    """Put a timeout on the validation of the command's paths, which happens before its deadline starts."""
     for parameter in command.params:
         if type(parameter.type) is click.Path:
-            bounded = ShareablePath()
-            vars(bounded).update(vars(parameter.type))
-            parameter.type = bounded
+            path_type = ShareablePath()
+            vars(path_type).update(vars(parameter.type))
+            parameter.type = path_type
 
 
 output_option = click.option(
@@ -75,9 +78,9 @@ def write_out(text: str | bytes) -> None:
 
     Raises BrokenPipeError if the reader has closed the pipe, InternalError if writing fails.
     """
-    plain = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
+    no_colour = os.environ.get("NO_COLOR") or os.environ.get("TERM") == "dumb"
     try:
-        click.echo(text, nl=isinstance(text, str), color=False if plain else None)
+        click.echo(text, nl=isinstance(text, str), color=False if no_colour else None)
     except BrokenPipeError:
         raise
     except OSError as error:
@@ -89,14 +92,14 @@ def write_out(text: str | bytes) -> None:
 
 def discard_output() -> None:
     """Discard the rest of standard output, so that Python does not fail when it exits."""
-    nowhere = os.open(os.devnull, os.O_WRONLY)
-    os.dup2(nowhere, sys.stdout.fileno())
-    os.close(nowhere)
+    devnull = os.open(os.devnull, os.O_WRONLY)
+    os.dup2(devnull, sys.stdout.fileno())
+    os.close(devnull)
 
 
 @contextmanager
 def completing_hints(complete: Callable[[str], str]) -> Iterator[None]:
-    """Inside, `complete` adds the missing options to the commands that messages name."""
+    """Within this context, use `complete` to add missing options to the commands in messages."""
     token = _COMPLETE_HINTS.set(complete)
     try:
         yield
@@ -105,7 +108,7 @@ def completing_hints(complete: Callable[[str], str]) -> Iterator[None]:
 
 
 def with_complete_commands(hint: str) -> str:
-    """The hint with commands that work when pasted. Never pass it stored data, which must stay as it is."""
+    """Complete the hint's commands so that they work when pasted. Never apply this to stored data."""
     return with_install_commands(_COMPLETE_HINTS.get()(hint))
 
 
@@ -144,7 +147,7 @@ def print_json(value: Any) -> None:
 
 @contextmanager
 def collecting_json() -> Iterator[list[Any]]:
-    """Inside, `print_json` adds to this list, so that several answers can become one document."""
+    """Yield a list that captures the values of `print_json`, so that they can form one document."""
     collected: list[Any] = []
     token = _COLLECTED.set(collected)
     try:
@@ -154,7 +157,7 @@ def collecting_json() -> Iterator[list[Any]]:
 
 
 def print_result(output: str, text: str, fields: Any) -> None:
-    """Print a short result as `--output` asks: the text for people, or the fields as JSON."""
+    """Print a short result in the `--output` format: `text`, or `fields` as JSON."""
     if output == "json":
         print_json(fields)
     else:
@@ -182,13 +185,13 @@ def print_table(
 
 
 def terminal_width() -> int | None:
-    """The width of the terminal at standard output. None if standard output is not a terminal."""
-    terminal = sys.stdout is not None and not sys.stdout.closed and sys.stdout.isatty()
-    return shutil.get_terminal_size().columns if terminal else None
+    """Return the terminal's width, or None if standard output is not a terminal."""
+    is_terminal = sys.stdout is not None and not sys.stdout.closed and sys.stdout.isatty()
+    return shutil.get_terminal_size().columns if is_terminal else None
 
 
 def print_pairs(pairs: Iterable[tuple[str, str]]) -> None:
     """Print names and aligned values, one pair a line. Empty values are left out."""
-    found = [(name, one_line(value)) for name, value in pairs if value]
-    width = max((len(name) for name, _ in found), default=0)
-    write_out("\n".join(f"{name:<{width}}  {value}" for name, value in found))
+    rows = [(name, one_line(value)) for name, value in pairs if value]
+    width = max((len(name) for name, _ in rows), default=0)
+    write_out("\n".join(f"{name:<{width}}  {value}" for name, value in rows))

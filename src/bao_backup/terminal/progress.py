@@ -1,4 +1,4 @@
-"""Reports the progress of a run to a person or a log."""
+"""Reports the progress of a run to a terminal or a log."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class LogReporter(ScopedReporter):
             self.report(f"{size_in_words(size)}{of_total} so far")
 
     def waiting(self, whom: str) -> None:
-        """A log has the messages, with their times."""
+        """Do nothing: the timestamps in a log already show the wait."""
 
     @contextmanager
     def aside(self) -> Iterator[None]:
@@ -50,9 +50,9 @@ class LogReporter(ScopedReporter):
 
 
 def reporter_for(*, quiet: bool = False) -> ScopedReporter:
-    """The reporter for a terminal or for a log, depending on standard error."""
-    terminal = sys.stderr is not None and sys.stderr.isatty() and os.environ.get("TERM") != "dumb"
-    if not terminal or quiet:
+    """Create a progress bar if standard error is a terminal, otherwise or with `quiet` a log reporter."""
+    is_terminal = sys.stderr is not None and sys.stderr.isatty() and os.environ.get("TERM") != "dumb"
+    if not is_terminal or quiet:
         return LogReporter(quiet=quiet)
     from bao_backup.terminal.progress_bar import TerminalReporter
 

@@ -43,7 +43,7 @@ class SpeedColumn(ProgressColumn):
 
 
 class TerminalReporter(ScopedReporter):
-    """Shows a moving line, with messages above it."""
+    """Shows a live progress line, with messages above it."""
 
     def __init__(self) -> None:
         size = TextColumn("{task.fields[size]}")
@@ -62,7 +62,7 @@ class TerminalReporter(ScopedReporter):
         self._task = self._progress.add_task("", total=None, visible=False, size="")
         self._updated = 0.0
         self._moved = 0
-        #: For whom the run waits. Empty while bytes move.
+        #: What the run is waiting for. Empty during a transfer.
         self._awaited = ""
 
     def __enter__(self) -> Self:
@@ -93,10 +93,12 @@ class TerminalReporter(ScopedReporter):
             return
         if size < self._moved or self._awaited:  # another object or attempt: reset speed and time
             self._progress.reset(self._task)
-        self._updated, self._moved, self._awaited = now, size, ""
+        self._updated = now
+        self._moved = size
+        self._awaited = ""
         self._progress.columns = self._with_total if total else self._without_total
-        shown = f"{size_in_words(size)} of {size_in_words(total)}" if total else size_in_words(size)
-        self._progress.update(self._task, completed=size, total=total, size=shown, visible=True)
+        label = f"{size_in_words(size)} of {size_in_words(total)}" if total else size_in_words(size)
+        self._progress.update(self._task, completed=size, total=total, size=label, visible=True)
 
     def waiting(self, whom: str) -> None:
         if whom == self._awaited:

@@ -1,7 +1,4 @@
-"""The reporters for a command's progress.
-
-A reporter for people who did not ask for --verbose.
-"""
+"""The protocol of a command's progress reporter, and a filter for runs without --verbose."""
 
 from __future__ import annotations
 
@@ -15,12 +12,12 @@ class ScopedReporter(Reporter, AbstractContextManager["ScopedReporter"], Protoco
     """A reporter that cleans up its line when the run ends."""
 
     def aside(self) -> AbstractContextManager[None]:
-        """Hide the progress line while a question is asked."""
+        """Hide the progress line while the user is prompted."""
         ...
 
 
 class BriefReporter:
-    """Passes everything on, except the messages that are a `Detail`."""
+    """Forwards everything to another reporter, except `Detail` messages."""
 
     def __init__(self, reporter: Reporter) -> None:
         self._reporter = reporter

@@ -1,4 +1,4 @@
-"""Asks for secrets on the terminal, without showing the input."""
+"""Prompts for secrets on the terminal, without echoing the input."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ _LOCAL_MODES = 3
 
 
 def ask_hidden(question: str, stop: Cancellation) -> str:
-    """Ask, and return the answer without surrounding white space. Raises the error of `stop`."""
+    """Prompt without echo, and return the stripped answer. Raises InterruptedRunError if cancelled."""
     with _no_echo():
         print_message(question)
         while not select.select([sys.stdin], [], [], POLL_INTERVAL)[0]:
@@ -31,11 +31,11 @@ def ask_hidden(question: str, stop: Cancellation) -> str:
 def _no_echo() -> Iterator[None]:
     """Hide the input on the terminal. Earlier input is discarded."""
     terminal = sys.stdin.fileno()
-    before = termios.tcgetattr(terminal)
-    silent = [*before]
-    silent[_LOCAL_MODES] &= ~termios.ECHO
-    termios.tcsetattr(terminal, termios.TCSAFLUSH, silent)
+    original_modes = termios.tcgetattr(terminal)
+    silent_modes = [*original_modes]
+    silent_modes[_LOCAL_MODES] &= ~termios.ECHO
+    termios.tcsetattr(terminal, termios.TCSAFLUSH, silent_modes)
     try:
         yield
     finally:
-        termios.tcsetattr(terminal, termios.TCSAFLUSH, before)
+        termios.tcsetattr(terminal, termios.TCSAFLUSH, original_modes)

@@ -1,4 +1,4 @@
-"""Formats tables: aligned columns that are folded or left out to fit the terminal, and coloured states."""
+"""Formats tables: aligned columns that are wrapped or omitted to fit the terminal, and coloured states."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ GAP = "  "
 #: The text column keeps at least this width before another column is left out.
 LEAST_TEXT = 24
 
-_GOOD, _ATTENTION, _BAD, _NEUTRAL = "green", "yellow", "red", "cyan"
+_GOOD = "green"
+_ATTENTION = "yellow"
+_BAD = "red"
+_NEUTRAL = "cyan"
 #: The colours of states. A state has the same colour in every table.
 COLOURS = {
     **dict.fromkeys((*Level, "pinned", "Verified", "Copied", "Passed", "Ready", "Completed", "keep"), _GOOD),
@@ -36,28 +39,28 @@ class Layout(NamedTuple):
 
     #: Right-aligned columns.
     right: tuple[str, ...] = ()
-    #: The column with sentences. A terminal folds it if it is too wide, and leaves it out if it is empty.
+    #: The column with free text. A terminal wraps it if it is too wide, and leaves it out if it is empty.
     #: No column has this name by default.
     text: str = "\0"
-    #: Columns that a narrow terminal leaves out, the first one first.
+    #: Columns to omit on a narrow terminal, in this order.
     optional: tuple[str, ...] = ()
 
 
 def format_table(
     columns: Sequence[str], rows: Iterable[Sequence[str]], layout: Layout, width: int | None = None
 ) -> str:
-    """The table as lines. `width` is the terminal's in characters; None means unlimited.
+    """Format a table for a terminal that is `width` characters wide. None means unlimited.
 
-    A table that is too wide first folds its text and leaves out optional columns. Then its keys become short
-    ids. If that is not enough, each row becomes a block of lines. Keys are never cut or folded.
+    If the table is too wide, its text is wrapped and optional columns are omitted. Next, keys are shortened
+    to IDs. If that is not enough, each row becomes a block of lines. Keys are never truncated or wrapped.
     """
-    whole = [dict(zip(columns, map(one_line, row), strict=True)) for row in rows]
-    if table := _as_table(columns, whole, layout, width):
+    full_rows = [dict(zip(columns, map(one_line, row), strict=True)) for row in rows]
+    if table := _as_table(columns, full_rows, layout, width):
         return table
-    short = [{name: _shorten(cell) for name, cell in row.items()} for row in whole]
-    if table := _as_table(columns, short, layout, width):
+    short_rows = [{name: _shorten(cell) for name, cell in row.items()} for row in full_rows]
+    if table := _as_table(columns, short_rows, layout, width):
         return f"{table}\n{textwrap.fill(SHORTENED, width or len(SHORTENED))}"
-    return "\n\n".join(_as_block(row, layout.text, width or 0) for row in whole)
+    return "\n\n".join(_as_block(row, layout.text, width or 0) for row in full_rows)
 
 
 def _shorten(cell: str) -> str:
@@ -65,7 +68,7 @@ def _shorten(cell: str) -> str:
 
 
 def _as_table(columns: Sequence[str], rows: list[dict[str, str]], layout: Layout, width: int | None) -> str:
-    """The headings and the rows. Empty if they do not fit."""
+    """Format the headings and rows in aligned columns. Return "" if they do not fit."""
     headings = {name: name for name in columns}
     widths = {name: max(len(row[name]) for row in (headings, *rows)) for name in columns}
     if width is not None:
@@ -74,22 +77,25 @@ def _as_table(columns: Sequence[str], rows: list[dict[str, str]], layout: Layout
         _fit(widths, layout, width)
         if rows and sum(widths.values()) + len(GAP) * (len(widths) - 1) > width:
             return ""
-    return "\n".join(
-        line
-        for row in (headings, *rows)
-        for line in _lines({name: row[name] for name in widths}, widths, layout, coloured=row is not headings)
-    )
+    lines = []
+    for row in (headings, *rows):
+        visible_cells = {name: row[name] for name in widths}
+        lines += _lines(visible_cells, widths, layout, coloured=row is not headings)
+    return "\n".join(lines)
 
 
 def _as_block(row: dict[str, str], text: str, width: int) -> str:
-    """One row, with a line for each cell that has a value. Only the text is folded."""
+    """Format one row with a line for each non-empty cell. Only the text column is wrapped."""
     indent = max(map(len, row)) + len(GAP)
-    room, lines = max(width - indent, LEAST_TEXT), list[str]()
+    text_width = max(width - indent, LEAST_TEXT)
+    lines = []
     for name, cell in row.items():
-        parts = textwrap.wrap(cell, room) if name == text else [cell] if cell else []
-        lines += [
-            ("" if number else name).ljust(indent) + _coloured(part) for number, part in enumerate(parts)
-        ]
+        if not cell:
+            continue
+        parts = textwrap.wrap(cell, text_width) if name == text else [cell]
+        for number, part in enumerate(parts):
+            label = name if number == 0 else ""
+            lines.append(label.ljust(indent) + _coloured(part))
     return "\n".join(lines)
 
 
@@ -98,7 +104,7 @@ def _coloured(cell: str) -> str:
 
 
 def _fit(widths: dict[str, int], layout: Layout, width: int) -> None:
-    """Make the text column narrower, and take optional columns out, until the table fits."""
+    """Narrow the text column and drop optional columns until the table fits. Modifies `widths`."""
     optional = list(layout.optional)
     while True:
         fixed = sum(widths.values()) + len(GAP) * (len(widths) - 1) - widths.get(layout.text, 0)
@@ -111,17 +117,17 @@ def _fit(widths: dict[str, int], layout: Layout, width: int) -> None:
 
 
 def _lines(row: dict[str, str], widths: dict[str, int], layout: Layout, *, coloured: bool) -> list[str]:
-    """Format one row. Folded text makes several lines."""
-    folded = textwrap.wrap(row[layout.text], widths[layout.text]) if layout.text in row else []
+    """Format one row, as several lines if its text wraps."""
+    wrapped = textwrap.wrap(row[layout.text], widths[layout.text]) if layout.text in row else []
     lines = []
-    for number in range(max(1, len(folded))):
+    for number in range(max(1, len(wrapped))):
         line = []
         for name, cell in row.items():
-            shown = cell if number == 0 else ""
+            content = cell if number == 0 else ""
             if name == layout.text:
-                shown = folded[number] if folded else ""
+                content = wrapped[number] if wrapped else ""
             align: Callable[[str, int], str] = str.rjust if name in layout.right else str.ljust
-            padded = align(shown, widths[name])
-            line.append(padded.replace(shown, _coloured(shown), 1) if coloured else padded)
+            padded = align(content, widths[name])
+            line.append(padded.replace(content, _coloured(content), 1) if coloured else padded)
         lines.append(GAP.join(line).rstrip())
     return lines

@@ -8,7 +8,7 @@ from contextvars import ContextVar
 
 #: A message or a reporter's line that begins with this is a warning.
 WARNING = "warning: "
-#: The warnings so far, in their order. The values mean nothing.
+#: The warnings so far. The dict serves as an ordered set.
 _COLLECTED: ContextVar[dict[str, None] | None] = ContextVar("collected warnings", default=None)
 _ABOUT = ContextVar("the target that warnings are about", default="")
 _EARLIER: ContextVar[tuple[str, ...]] = ContextVar("warnings from before the command", default=())
@@ -16,7 +16,7 @@ _EARLIER: ContextVar[tuple[str, ...]] = ContextVar("warnings from before the com
 
 @contextmanager
 def printed_already(warnings: Iterable[str]) -> Iterator[None]:
-    """Inside, a command that collects its warnings begins with these."""
+    """Within this context, start each collection with these warnings, which are already printed."""
     token = _EARLIER.set(tuple(warnings))
     try:
         yield
@@ -26,7 +26,7 @@ def printed_already(warnings: Iterable[str]) -> Iterator[None]:
 
 @contextmanager
 def collecting_warnings() -> Iterator[None]:
-    """Inside, each warning is remembered, and printed only once."""
+    """Within this context, collect all warnings, and print each only once."""
     token = _COLLECTED.set(dict.fromkeys(_EARLIER.get()))
     try:
         yield
@@ -36,7 +36,7 @@ def collecting_warnings() -> Iterator[None]:
 
 @contextmanager
 def warnings_about(target: str) -> Iterator[None]:
-    """Inside, each warning names this secondary target. An empty name stands for the primary one."""
+    """Within this context, prefix warnings with the secondary target's name. "" means the primary target."""
     token = _ABOUT.set(f"the target {target}: " if target else "")
     try:
         yield
@@ -45,7 +45,7 @@ def warnings_about(target: str) -> Iterator[None]:
 
 
 def line_to_print(message: str) -> str | None:
-    """The message as people should see it. None for a warning that they have seen already."""
+    """Return the message to print, or None for a repeated warning. New warnings are collected."""
     collected = _COLLECTED.get()
     if collected is None or not message.startswith(WARNING):
         return message
@@ -62,6 +62,7 @@ def is_collecting() -> bool:
 
 
 def collected_warnings(first: Iterable[str] = ()) -> tuple[str, ...]:
-    """The warnings so far. Those of `first` lead, since a long result keeps only its first ones."""
-    named = (_ABOUT.get() + warning for warning in first)
-    return tuple(dict.fromkeys((*named, *(_COLLECTED.get() or {}).copy())))
+    """Return the warnings so far, with `priority` first: a long result keeps only its first warnings."""
+    prefixed = [_ABOUT.get() + warning for warning in first]
+    collected = (_COLLECTED.get() or {}).copy()
+    return tuple(dict.fromkeys((*prefixed, *collected)))

@@ -1,17 +1,17 @@
-"""The one tree of errors. Each type carries its exit code, a reason for machines and a hint.
+"""The error hierarchy. Each type carries its exit code, a machine-readable reason and a hint.
 
     BaoBackupError
     ├── ConfigurationError 1        InvalidConfiguration
-    │   ├── DocumentError             InvalidDocument: every wrong field of it, with its path
-    │   ├── AnotherManagerError       AnotherManager: the state folder is in use
+    │   ├── DocumentError             InvalidDocument: every invalid field, with its path
+    │   ├── AnotherManagerError       AnotherManager: the state directory is in use
     │   ├── NotificationError         NotificationFailed: a receiver did not accept a message
     │   ├── NotASnapshotError         NotASnapshot: of another program, or of an unknown format
     │   │   └── SnapshotPackedError     SnapshotPacked: compressed, encrypted or encoded again
     │   ├── ExtraMissingError         ExtraMissing: a library that only some commands need
     │   ├── DrillServerMissingError   DrillServerMissing: no program here can load the backup
     │   ├── NotIsolatedError          NotIsolated: a drill's server might reach something
-    │   ├── DrillInconclusiveError    DrillInconclusive: a drill could not judge the backup
-    │   ├── MountsNotServedError      MountsNotServed: a drill's server lacks engines or logins
+    │   ├── DrillInconclusiveError    DrillInconclusive: a drill could not evaluate the backup
+    │   ├── MountsNotServedError      MountsNotServed: a drill's server lacks some mounts
     │   ├── CanaryError               CanaryDiffers: a secret is not as the drill expects it
     │   ├── IdentityError             IdentityMissing: no identity decrypts the backup
     │   ├── KeysUnusableError         KeysUnusable: no keys, too few, or for another seal
@@ -19,9 +19,9 @@
     │   ├── KeyServiceError           KeyServiceFailed: transit or a KMS does not decrypt
     │   ├── SecretNotInBackupError    SecretNotInBackup
     │   ├── SecretNotWrittenError     SecretNotWritten: the running server did not accept it
-    │   └── KubernetesError           KubernetesFailed: the API server cannot answer now
-    │       ├── KubernetesUnreachableError  KubernetesUnreachable: no connection, or no answer
-    │       ├── KubernetesDeniedError       KubernetesDenied: no account, or no right
+    │   └── KubernetesError           KubernetesFailed: the API server is unavailable
+    │       ├── KubernetesUnreachableError  KubernetesUnreachable: no connection, or a timeout
+    │       ├── KubernetesDeniedError       KubernetesDenied: no account, or no permission
     │       │   └── KubernetesTerminatingError  NamespaceTerminating: the namespace is being deleted
     │       ├── KubernetesRefusedError      KubernetesRefused: it does not accept the object
     │       ├── KubernetesConflictError     KubernetesConflict: exists already, or was changed
@@ -36,11 +36,11 @@
     │   ├── SnapshotDeniedError       SnapshotDenied
     │   ├── SnapshotCutOffError       SnapshotCutOff: the connection ended before the stream did
     │   ├── SnapshotStalledError      SnapshotStalled: no data within the timeout
-    │   ├── SealUnavailableError      SealUnavailable: the seal's key service does not answer
+    │   ├── SealUnavailableError      SealUnavailable: the seal's key service does not respond
     │   ├── NoSnapshotsError          StorageNotRaft: the server's storage has no snapshots
     │   ├── WrongNodeError            BalancerMissesLeader: only other nodes send snapshots
     │   ├── LeaderLostError           LeaderLost: it stepped down, was sealed or went away
-    │   │   ├── ServerFailedError       ServerFailed: the leader answers with an error
+    │   │   ├── ServerFailedError       ServerFailed: the leader returns an error
     │   │   └── ServerThrottledError    ServerThrottled: a quota of the server
     │   └── RestoreError              RestoreFailed
     │       ├── RestoreDeniedError      RestoreDenied
@@ -53,7 +53,7 @@
     │       ├── AlreadyInitializedError  AlreadyInitialized: a server for --init has data
     │       ├── InitIncompleteError     InitIncomplete: initialised, but without the backup
     │       ├── NodesNotJoinedError     NodesNotJoined: restored, but other nodes have not joined
-    │       ├── SafetyBackupError       SafetyBackupFailed: the present data was not backed up
+    │       ├── SafetyBackupError       SafetyBackupFailed: the current data was not backed up
     │       ├── RestoreNotAppliedError  RestoreNotApplied: the server still has its old data
     │       └── RestoreSealedError      RestoreSealed: forced, and the server is sealed now
     ├── StorageError 5              StorageFailed
@@ -69,11 +69,11 @@
     │   ├── ObjectNotFoundError       ObjectNotFound
     │   ├── ObjectExistsError         ObjectExists
     │   ├── ObjectChangedError        ObjectChanged: not the object that was read before
-    │   ├── ReadingsDifferError       ReadingsDiffer: two readings returned different bytes
+    │   ├── ReadingsDifferError       ReadingsDiffer: two reads returned different bytes
     │   ├── StorageUnreachableError   StorageUnreachable: name, route, port
     │   ├── StorageUntrustedError     StorageUntrusted: its certificate does not verify
     │   ├── StorageUnavailableError   StorageUnavailable: 5xx, timeouts
-    │   │   └── StorageThrottledError   StorageThrottled: it asks for fewer requests
+    │   │   └── StorageThrottledError   StorageThrottled: a rate limit of the store
     │   ├── StorageFullError          StorageFull
     │   │   └── StorageQuotaError       StorageQuotaReached
     │   ├── StorageKeyError           StorageKeyUnusable: the key that encrypts objects
@@ -92,12 +92,12 @@
     │   └── RecordsUnreadableError    RecordsUnreadable: some records cannot be decrypted
     ├── InterruptedRunError 7       Interrupted
     │   └── DeadlineError             DeadlineExceeded
-    ├── InternalError 8             InternalError: a defect of this program
+    ├── InternalError 8             InternalError: a bug in this program
     └── RestoreUnknownError 9       RestoreUnknown
         └── SecretWriteUnknownError   SecretWriteUnknown: the server may have stored the secret
 
 Code decides by type, never by text. `doing` names the action and its object, `why` the cause, and the
 hint the next step. None of them may hold a token, a key or a secret.
 
-`base` has the root, and what may end any run. Each other module has a branch, by its subject.
+`base` has the root class and the errors that may end any run. The other errors are grouped by subject.
 """

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar, Self
 
-#: How the message of every error begins.
+#: The prefix of every error message.
 CANNOT = "cannot "
 
 
@@ -38,7 +38,7 @@ class BaoBackupError(Exception):
 
     @property
     def causes(self) -> tuple[str, ...]:
-        """Why it failed, for a line each."""
+        """The causes of the failure, to be printed one per line."""
         return (self.why,)
 
     @property
@@ -53,13 +53,15 @@ class BaoBackupError(Exception):
 
 
 def one_line(text: str) -> str:
-    """Fold white space, line ends and control characters, so that a message stays one line."""
+    """Collapse whitespace, line breaks and control characters, so that a message stays on one line."""
     return " ".join(printable(text).split())
 
 
 def printable(text: str) -> str:
-    """Replace line ends, control characters and marks that turn the direction of a text by spaces."""
-    return text if text.isprintable() else "".join(c if c.isprintable() else " " for c in text)
+    """Replace line breaks, control characters and bidirectional marks with spaces."""
+    if text.isprintable():
+        return text
+    return "".join(character if character.isprintable() else " " for character in text)
 
 
 class InterruptedRunError(BaoBackupError):
@@ -78,11 +80,11 @@ class DeadlineError(InterruptedRunError):
 
 
 class InternalError(BaoBackupError):
-    """A defect of this program, or of the machine under it."""
+    """A bug in this program, or a fault of the machine."""
 
     @classmethod
     def unforeseen(cls, doing: str, error: BaseException) -> Self:
-        """Wrap an unexpected exception. Repeat only the system's text: other texts may hold secrets."""
+        """Wrap an unexpected exception. Only `strerror` is quoted: other messages may contain secrets."""
         cause = f": {error.strerror.lower()}" if isinstance(error, OSError) and error.strerror else ""
         wrapped = cls(doing, f"unexpected {type(error).__name__}{cause}")
         wrapped.__cause__ = error
@@ -90,11 +92,11 @@ class InternalError(BaoBackupError):
 
 
 def error_type_of(reason: str) -> type[BaoBackupError]:
-    """The most general type with this reason. InternalError for an unknown one."""
-    types = [*BaoBackupError.__subclasses__()]
-    while types:
-        kind = types.pop()
-        if kind.reason == reason:
-            return kind
-        types += kind.__subclasses__()
+    """Return the most general error type with this reason, or InternalError if there is none."""
+    pending = [*BaoBackupError.__subclasses__()]
+    while pending:
+        error_type = pending.pop()
+        if error_type.reason == reason:
+            return error_type
+        pending += error_type.__subclasses__()
     return InternalError

@@ -27,7 +27,7 @@ class Problem(msgspec.Struct, frozen=True):
 
 
 class DocumentError(ConfigurationError):
-    """A document has wrong fields. `problems` lists all of them."""
+    """A document has invalid fields. `problems` lists all of them."""
 
     reason = "InvalidDocument"
     default_hint = "correct the document"
@@ -38,12 +38,12 @@ class DocumentError(ConfigurationError):
 
     @property
     def causes(self) -> tuple[str, ...]:
-        """One for each wrong field."""
+        """One message for each invalid field."""
         return tuple(one_line(f"{problem.path}: {problem.expected}") for problem in self.problems)
 
 
 class AnotherManagerError(ConfigurationError):
-    """Another manager uses the state folder."""
+    """Another manager is using the state directory."""
 
     reason = "AnotherManager"
     default_hint = "stop the other manager, or give this one its own state directory"
@@ -57,7 +57,7 @@ class NotificationError(ConfigurationError):
 
 
 class NotASnapshotError(ConfigurationError):
-    """The data is of another program, or of an unknown format. Nothing shows that it is damaged."""
+    """The data comes from another program, or has an unknown format. There is no sign of damage."""
 
     reason = "NotASnapshot"
     default_hint = "use a Raft snapshot of OpenBao or Vault"

@@ -1,4 +1,4 @@
-"""Errors of a restore drill. The cluster that the backup is of is never touched."""
+"""Errors of a restore drill. A drill never touches the backup's source cluster."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from bao_backup.core.errors.verification import (
 
 
 class DrillServerMissingError(ConfigurationError):
-    """There is no server program here that can load the backup."""
+    """No available server binary can load the backup."""
 
     reason = "DrillServerMissing"
     default_hint = "set --server-binary to the same product as the backup, in the same or a newer version"
 
 
 class NotIsolatedError(ConfigurationError):
-    """The drill's server could reach something, or it is not proven that it cannot. Nothing was loaded."""
+    """The drill's server is not isolated, or its isolation cannot be verified. Nothing was loaded."""
 
     reason = "NotIsolated"
     default_hint = (
@@ -30,7 +30,7 @@ class NotIsolatedError(ConfigurationError):
 
 
 class DrillInconclusiveError(ConfigurationError):
-    """The drill could not judge the backup: its server or this machine failed, or may have."""
+    """The drill could not evaluate the backup: its server or this machine failed, or may have."""
 
     reason = "DrillInconclusive"
     default_hint = (
@@ -48,7 +48,7 @@ class MountsNotServedError(ConfigurationError):
 
 
 class CanaryError(ConfigurationError):
-    """The backup does not have a secret that the drill was told to expect, or has another value."""
+    """A canary secret is missing from the backup, or has an unexpected value."""
 
     reason = "CanaryDiffers"
     default_hint = (
@@ -57,16 +57,16 @@ class CanaryError(ConfigurationError):
 
 
 class DrillFailedError(VerificationError):
-    """A server that works without the backup does not accept it, or does not become active with it."""
+    """An otherwise working server rejects the backup, or does not become active after loading it."""
 
     reason = "DrillFailed"
     default_hint = "do not rely on this backup; --verbose prints the end of the server's log"
 
 
-#: The reasons that are evidence against a stored backup.
+#: The reasons that show a stored backup to be damaged.
 DAMAGE = frozenset(
-    each.reason
-    for each in (
+    error_type.reason
+    for error_type in (
         ArchiveError,
         ArchiveTruncatedError,
         StoredDiffersError,

@@ -44,7 +44,7 @@ class SecretNotInBackupError(ConfigurationError):
 
 
 class SecretNotWrittenError(ConfigurationError):
-    """A running server did not accept the secret, or its present version could not be read."""
+    """A running server did not accept the secret, or its current version could not be read."""
 
     reason = "SecretNotWritten"
     default_hint = (
@@ -80,7 +80,7 @@ class RecordsUnreadableError(VerificationError):
 
 
 class IdentityError(ConfigurationError):
-    """A backup is encrypted, and no given identity decrypts it. That says nothing against the backup."""
+    """None of the identities decrypts an encrypted backup. This does not imply damage."""
 
     reason = "IdentityMissing"
     default_hint = (

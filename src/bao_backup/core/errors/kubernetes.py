@@ -1,6 +1,6 @@
 """Errors of the Kubernetes API. Executors never need them.
 
-The tree in `base.py` shows them with all others.
+The tree in `__init__.py` shows them with all others.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 
 class KubernetesError(ConfigurationError):
-    """The Kubernetes API server failed. This type itself: it cannot answer now (5xx, throttling)."""
+    """A Kubernetes API request failed. Raised directly for temporary failures (5xx, throttling)."""
 
     reason = "KubernetesFailed"
     default_hint = "check the API server; the request will be retried"
@@ -17,7 +17,7 @@ class KubernetesError(ConfigurationError):
 
 
 class KubernetesUnreachableError(KubernetesError):
-    """No connection to the API server, or no answer in time."""
+    """The connection to the API server failed or timed out."""
 
     reason = "KubernetesUnreachable"
     default_hint = "check that the API server is running, and the server address and CA in the kubeconfig"

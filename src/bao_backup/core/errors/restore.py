@@ -19,7 +19,7 @@ class RestoreError(SnapshotError):
 
 
 class RestoreDeniedError(RestoreError):
-    """The login has no right to restore."""
+    """The token has no permission to restore."""
 
     reason = "RestoreDenied"
     default_hint = 'the policy needs: path "sys/storage/raft/snapshot" { capabilities = ["update"] }'
@@ -43,7 +43,7 @@ class RestoreCutOffError(RestoreError):
 
 
 class UncertainNodeError(RestoreError):
-    """The address is a load balancer, which could give the snapshot to a standby. Nothing was sent."""
+    """The address is a load balancer, which could route the snapshot to a standby. Nothing was sent."""
 
     reason = "RestoreThroughBalancer"
     default_hint = (
@@ -60,7 +60,7 @@ class SnapshotNewerError(RestoreError):
 
 
 class SafetyBackupError(RestoreError):
-    """The present data could not be backed up before the restore."""
+    """The current data could not be backed up before the restore."""
 
     reason = "SafetyBackupFailed"
     default_hint = "remove the cause, or skip the safety backup: safetyBackup: false (--no-safety-backup)"
@@ -108,13 +108,13 @@ class RestoreSealedError(RestoreError):
     def __init__(
         self, doing: str, why: str, *, hint: str | None = None, details: str = "", outcome: str = ""
     ) -> None:
-        """`outcome` replaces the headline where the restore has worked, and "cannot" would be wrong."""
+        """Create the error. `outcome` replaces the "cannot …" headline if the restore itself succeeded."""
         self._outcome = outcome
         super().__init__(doing, why, hint=hint, details=details)
 
     @property
     def headline(self) -> str:
-        """The outcome, or what failed."""
+        """The outcome if there is one, otherwise what failed."""
         return self._outcome or super().headline
 
 
@@ -129,7 +129,7 @@ class AlreadyInitializedError(RestoreError):
 
 
 class InitIncompleteError(RestoreError):
-    """A new server was initialised with throwaway keys, and has not got the backup."""
+    """A new server was initialised with throwaway keys, but the backup was not restored into it."""
 
     reason = "InitIncomplete"
     default_hint = "stop the new servers, empty their data folders, start them, and restore again"

@@ -1,4 +1,4 @@
-"""Puts the message of a manager's run into the terms of its cluster's document.
+"""Rewords the error message of a manager's run so that it names document fields instead of options.
 
 An error does not know whether options or a document configured the run, so many hints name both.
 """
@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-#: The alternatives that hints have for the command line, as regular expressions.
+#: Patterns for the command-line alternatives in hints.
 _ALTERNATIVES = (
     r"; without a document,? [^;]*",
     r", or in the --target URL",
@@ -16,7 +16,7 @@ _ALTERNATIVES = (
     r" or with --address",
     r", or give (?:--allow-insecure|--encrypt-to|rules such as --keep-daily 7)",
 )
-#: What the hints of a drill name, and what a scheduled drill has in its place.
+#: The options in a drill's hints, and their equivalents for a scheduled drill.
 _OF_DRILLS = {
     r"--server-binary": "spec.backup.restoreTest.server",
     r"--identity FILE, or with identitySecretRef for a manager's drill or restore": "identitySecretRef",
@@ -24,24 +24,25 @@ _OF_DRILLS = {
     r"--unseal-keys, or the option of the backup's seal": "spec.backup.restoreTest.unseal",
     r"(?<=; )--verbose prints": "bao-backup drill --verbose prints",
 }
-#: A manager's run knows one target, and not its name. The finding has the remedy that fits that target.
+#: Removes the repair hint: a manager's run does not know its target's name. The finding has the right remedy
+#: for that target.
 _OF_DAMAGE = {
     r"; repair it with bao-backup copy from a secondary target, or else run bao-backup discard [\w.-]+": ""
 }
 
 
 def substitute(message: str, replacements: Mapping[str, str]) -> str:
-    """Replace each regular expression, in their order."""
+    """Apply the regular expression replacements to the message, in order."""
     for pattern, replacement in replacements.items():
         message = re.sub(pattern, replacement, message)
     return message
 
 
 def without_options(message: str) -> str:
-    """The message without the options that it offers beside a field."""
+    """Remove the command-line options that the message offers as alternatives to a field."""
     return substitute(message, dict.fromkeys(_ALTERNATIVES, ""))
 
 
 def for_cluster_document(message: str) -> str:
-    """The message for somebody whose OpenBaoCluster made a manager start the run."""
+    """Reword the message for a run that a manager started from an OpenBaoCluster."""
     return substitute(without_options(message), _OF_DRILLS | _OF_DAMAGE)

@@ -1,4 +1,4 @@
-"""Errors of OpenBao and Vault: of a login, of finding the leader, of a snapshot."""
+"""Errors from OpenBao and Vault while logging in, finding the leader or taking a snapshot."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ class LoginError(BaoBackupError):
 
 
 class UnknownTokenError(LoginError):
-    """The server does not know the token. A token without the needed rights is another error."""
+    """The server does not recognise the token. Missing permissions raise a different error."""
 
     reason = "TokenUnknown"
     default_hint = (
@@ -39,7 +39,7 @@ class LeaderError(BaoBackupError):
     transient = True
     #: Whether every address refused the connection: no server runs there yet, or the port is wrong.
     refused = False
-    #: Whether servers answered, and none of them is initialised.
+    #: Whether servers responded, but none of them is initialised.
     uninitialized = False
     #: The highest Raft index that an unsealed node has applied. 0 if none is unsealed.
     raft_index = 0
@@ -121,7 +121,7 @@ class NoSnapshotsError(SnapshotError):
 
 
 class WrongNodeError(SnapshotError):
-    """A load balancer gives every snapshot request to a node without the leader's data."""
+    """A load balancer routes every snapshot request to a node without the leader's data."""
 
     reason = "BalancerMissesLeader"
     default_hint = (
@@ -139,7 +139,7 @@ class LeaderLostError(SnapshotError):
 
 
 class ServerFailedError(LeaderLostError):
-    """The server is the leader, and answers with an internal error (500)."""
+    """The leader responded with an internal error (500)."""
 
     reason = "ServerFailed"
     default_hint = (
@@ -152,7 +152,7 @@ class ServerThrottledError(LeaderLostError):
     """A quota of the server, or the rate limit of a proxy, refuses the call.
 
     Args:
-        retry_after: seconds to wait before a retry, as the server asks; 0 if it names none.
+        retry_after: seconds to wait before a retry, as requested by the server; 0 if unspecified.
     """
 
     reason = "ServerThrottled"

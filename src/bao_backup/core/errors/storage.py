@@ -1,7 +1,7 @@
-"""Errors of stores.
+"""Storage errors.
 
-Code that catches an upper type (StorageLoginError) also catches the types below it (StorageExpiredError).
-The reason is always that of the finer type.
+Catching a base class (StorageLoginError) also catches its subclasses (StorageExpiredError). The reason is
+always that of the subclass.
 """
 
 from __future__ import annotations
@@ -20,7 +20,8 @@ class StorageError(BaoBackupError):
 
     #: How often the request was retried.
     retries = 0
-    #: An upload failed by chance, and the store could not retry without its data. A new upload may succeed.
+    #: An upload hit a transient failure, and the store no longer had the data to retry. A new upload may
+    #: succeed.
     restartable = False
 
 
@@ -39,7 +40,7 @@ class ObjectLockedError(StorageDeniedError):
         "the lock works as intended: wait until the object's retention period ends, or remove the hold"
     )
 
-    #: The end of the lock, if the store told it.
+    #: When the lock expires, if the store reported it.
     until: datetime | None = None
 
 
@@ -119,7 +120,7 @@ class ObjectChangedError(StorageError):
 
 
 class ReadingsDifferError(StorageError):
-    """One reading of an object failed its checks, and a second one returned other bytes."""
+    """One read of an object failed verification, and a second read returned different bytes."""
 
     reason = "ReadingsDiffer"
     default_hint = "try again; if the error repeats, check for a proxy, network or disk that corrupts data"
@@ -142,7 +143,7 @@ class StorageUntrustedError(StorageError):
 
 
 class StorageUnavailableError(StorageError):
-    """The store cannot answer now: 5xx, a timeout, or too many requests."""
+    """The store is temporarily unavailable: 5xx, a timeout, or too many requests."""
 
     reason = "StorageUnavailable"
     default_hint = "try again later; if the error persists, contact the store's administrator"
@@ -150,7 +151,7 @@ class StorageUnavailableError(StorageError):
 
 
 class StorageThrottledError(StorageUnavailableError):
-    """The store asks for fewer requests."""
+    """The store is rate-limiting requests."""
 
     reason = "StorageThrottled"
     default_hint = (
@@ -175,7 +176,7 @@ class StorageQuotaError(StorageFullError):
 
 
 class StorageKeyError(StorageError):
-    """The key that encrypts the objects is missing, disabled, or not allowed for us."""
+    """The key that encrypts the objects is missing or disabled, or access to it is denied."""
 
     reason = "StorageKeyUnusable"
     default_hint = "check the key's state and permissions in the key management service"

@@ -1,4 +1,4 @@
-"""Errors of a backup, or of its data, that is not as expected."""
+"""Errors for a backup that fails verification."""
 
 from __future__ import annotations
 

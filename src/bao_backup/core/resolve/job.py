@@ -1,4 +1,4 @@
-"""Turns a document into the settings of a run on Kubernetes, and finds what does not work there."""
+"""Builds the settings of a run on Kubernetes from a document, and finds fields that do not work there."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from bao_backup.core.storage.settings import CredentialFiles
 
 #: The token for AWS, if the target has a `roleArn`.
 AWS_TOKEN_FILE = "/var/run/secrets/aws/token"  # noqa: S105 - a path
-#: The server's program, in the pod of a drill.
+#: The path of the server binary in a drill's pod.
 SERVER_PROGRAM = "/etc/bao/server/program"
 
 
 def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> RunSettings:
-    """The settings of this run in a pod.
+    """Return the settings of a backup run in a pod.
 
     Args:
         document: a document with `spec.backup`.
@@ -58,9 +58,9 @@ def job_settings(document: OpenBaoCluster, run: StartRun, *, audience: str) -> R
 
 
 def check_settings(document: OpenBaoCluster, *, audience: str, earlier: str = "") -> RunSettings:
-    """The settings of a configuration check in a pod: those of a run, without a slot.
+    """Return the settings of a configuration check in a pod: those of a backup run, without a slot.
 
-    `earlier` is as in `StartRun`. Raises as `job_settings`.
+    `earlier` is as in `StartRun`. Raises DocumentError, like `job_settings`.
     """
     slot = datetime.min.replace(tzinfo=UTC)
     run = StartRun(name="", key="", slot=slot, trigger=Trigger.MANUAL, earlier=earlier)
@@ -68,12 +68,12 @@ def check_settings(document: OpenBaoCluster, *, audience: str, earlier: str = ""
 
 
 def drill_settings(document: OpenBaoCluster, settings: RunSettings) -> RunSettings:
-    """The settings of a drill in a pod, whose first container has copied the server's program."""
+    """Return the settings of a drill in a pod whose first container has copied the server binary."""
     return with_drills(settings, document, IN_POD, binary=SERVER_PROGRAM)
 
 
 def copy_settings(document: OpenBaoCluster, settings: RunSettings, source: str = "") -> RunSettings:
-    """The settings of a run that copies backups, with the second target. `source` is as in `StartTask`."""
+    """Return the settings of a copy run, including its destination. `source` is as in `StartTask`."""
     settings = with_copies(settings, document, IN_POD)
     if settings.copies is None:
         problem = Problem("spec.backup.copy", "expected this field, which says where copies go")
@@ -83,7 +83,7 @@ def copy_settings(document: OpenBaoCluster, settings: RunSettings, source: str =
 
 
 def job_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
-    """The fields that are valid in the document, but do not work on Kubernetes.
+    """Return the fields that are valid in the document, but do not work on Kubernetes.
 
     Missing backups or a missing login are not reported here, but by the preflight checks.
     """
@@ -95,7 +95,7 @@ def job_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
 
 
 def connection_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
-    """The fields of `spec.connection` that do not work in a pod."""
+    """Return the fields of `spec.connection` that do not work in a pod."""
     connection = document.spec.connection
     if connection is None:
         return ()
@@ -109,26 +109,26 @@ def connection_problems(document: OpenBaoCluster) -> tuple[Problem, ...]:
         "caFile": (connection.ca_file, "caSecretRef"),
         "clientCertFile": (connection.client_cert_file, "clientCertSecretRef"),
     }
-    for field, (file, instead) in files.items():
+    for field, (file, alternative) in files.items():
         if file:
-            expected = f"expected {instead} instead: a Kubernetes Job cannot read this file"
+            expected = f"expected {alternative} instead: a Kubernetes Job cannot read this file"
             problems.append(Problem(f"spec.connection.{field}", expected))
     return tuple(problems)
 
 
 def login_problems(auth: Auth | None) -> Iterator[tuple[str, str]]:
-    """The fields of `auth` that do not work in a pod: path below `auth`'s parent, and the expected value."""
+    """Yield (path, expected value) for each field of `auth` that does not work in a pod."""
     if auth is not None and auth.file:
-        instead = (
+        alternative = (
             "no file, since the pod gets a token"
             if auth.method.facts.proof is Proof.POD_TOKEN
             else "secretRef instead"
         )
-        yield "auth.file", f"expected {instead}: a Kubernetes Job cannot read this file"
+        yield "auth.file", f"expected {alternative}: a Kubernetes Job cannot read this file"
 
 
 def credentials_in_pod(target: Target, folder: str = IN_POD.storage) -> CredentialFiles:
-    """The files in a pod with the target's credentials."""
+    """Return the paths of the target's credentials in a pod."""
     return CredentialFiles(
         folder=folder if target.credentials_secret else "",
         role_token=AWS_TOKEN_FILE if target.role_arn else "",
@@ -136,35 +136,42 @@ def credentials_in_pod(target: Target, folder: str = IN_POD.storage) -> Credenti
 
 
 def _wrong_in_backup(backup: BackupSpec) -> Iterator[tuple[str, str]]:
+    """Yield (path, expected value) for each field of `spec.backup` that does not work in a pod."""
     template = backup.job_template or JobTemplate()
     if backup.drills is not None and backup.drills.server is not None and not backup.drills.server.image:
         yield "restoreTest.server.image", "expected an image with bao or vault for the drill to start"
     yield from login_problems(backup.auth)
     targets = {"target": backup.target}
-    targets |= {
-        f"secondaryTargets[{n}].target": each.target for n, each in enumerate(backup.secondary_targets)
-    }
+    for index, secondary in enumerate(backup.secondary_targets):
+        targets[f"secondaryTargets[{index}].target"] = secondary.target
     if backup.copy is not None:
         targets["copy.target"] = backup.copy.target
-    for (first, one), (field, other) in combinations(targets.items(), 2):
-        if _changes_identity(one, other) or (first != "target" and _changes_identity(other, one)):
-            yield f"{field}.workloadIdentity", f"expected the same identity as {first}: all runs share it"
-    used = [UsedTarget(f"{field}.path", target) for field, target in targets.items()]
-    yield from template_problems(template, used)
+    for (earlier_field, earlier), (field, later) in combinations(targets.items(), 2):
+        if _changes_identity(earlier, later) or (
+            earlier_field != "target" and _changes_identity(later, earlier)
+        ):
+            yield (
+                f"{field}.workloadIdentity",
+                f"expected the same identity as {earlier_field}: all runs share it",
+            )
+    used_targets = [UsedTarget(f"{field}.path", target) for field, target in targets.items()]
+    yield from template_problems(template, used_targets)
     for field, target in targets.items():
         for path, expected in account_problems(template, target):
             yield f"{field}.{path}", expected
 
 
 def _changes_identity(target: Target, second: Target) -> bool:
-    """Whether the second target's cloud identity would take the place of that for the first."""
-    own, other = identity_of(target), identity_of(second)
-    takes_any = target.provider is second.provider and not target.credentials_secret
-    return differ(own, other) or (takes_any and not other.keys() <= own.keys())
+    """Whether the workload identity of `second` would override the one that `target` uses."""
+    identity = identity_of(target)
+    second_identity = identity_of(second)
+    inherits_pod_identity = target.provider is second.provider and not target.credentials_secret
+    adds_keys = not second_identity.keys() <= identity.keys()
+    return differ(identity, second_identity) or (inherits_pod_identity and adds_keys)
 
 
 def identity_of(target: Target) -> dict[str, str]:
-    """The cloud identity of a pod, by key."""
+    """Return the annotations and labels of the target's workload identity as one mapping."""
     identity = target.workload_identity
     if identity is None:
         return {}
@@ -173,5 +180,5 @@ def identity_of(target: Target) -> dict[str, str]:
 
 
 def differ(one: Mapping[str, str], other: Mapping[str, str]) -> bool:
-    """Whether no pod can have both identities."""
+    """Whether two workload identities set the same key differently, so that no pod can have both."""
     return any(one[key] != other[key] for key in one.keys() & other.keys())

@@ -29,7 +29,7 @@ from bao_backup.core.storage.settings import CredentialFiles
 
 
 def settings_from_document(document: OpenBaoCluster, secrets: str) -> RunSettings:
-    """The settings of a run for this cluster.
+    """Return the settings of a local run for this cluster.
 
     Args:
         document: a document with `spec.backup` and `spec.connection`.
@@ -53,12 +53,12 @@ class CopyRun(NamedTuple):
     settings: RunSettings
     #: None: after every backup.
     schedule: Schedule | None
-    #: Only for `spec.backup.copy`, whose `maxAge` is there.
+    #: Set only for `spec.backup.copy`, to provide its `maxAge`.
     spec: BackupSpec | None
 
 
 class SlotRuns(NamedTuple):
-    """What one backup without a manager may do, by the name of the target."""
+    """The backup and copy runs that one `backup` command may perform without a manager, by target name."""
 
     #: The primary target, then the fallback targets.
     backups: Mapping[str, RunSettings]
@@ -68,37 +68,37 @@ class SlotRuns(NamedTuple):
 
     @property
     def deadline_seconds(self) -> float:
-        """How long each of them may take."""
+        """The time limit of each run."""
         return self.backups[PRIMARY].deadline_seconds
 
 
 def runs_of_slot(
     document: OpenBaoCluster, secrets: str, adjust: Callable[[RunSettings], RunSettings]
 ) -> SlotRuns:
-    """The runs for each target, with their settings adjusted. Raises as `settings_from_document`."""
+    """Build the runs for each target, and apply `adjust` to their settings. Raises DocumentError."""
 
-    def settings(task: Task | None, target: str) -> RunSettings:
+    def settings_for(task: Task | None, target: str) -> RunSettings:
         return adjust(settings_from_document(document_for(task, document, target), secrets))
 
-    first, backup = settings(None, ""), document.spec.backup
-    assert backup is not None  # noqa: S101 - it has settings
-    return SlotRuns(
-        {PRIMARY: first}
-        | {name: replace(settings(None, name), fallback=name) for name in backup.fallback_names},
-        {
-            each.name: CopyRun(
-                settings(Task.COPY, each.name),
-                Schedule.parse(each.schedule, backup.time_zone) if each.schedule else None,
-                None if each in backup.secondary_targets else backup,
-            )
-            for each in backup.secondaries
-        },
-        fallback_locations(backup, first.prefix, secrets),
-    )
+    primary = settings_for(None, "")
+    backup = document.spec.backup
+    assert backup is not None  # noqa: S101 - otherwise `settings_for` would have raised
+    backups = {PRIMARY: primary}
+    for name in backup.fallback_names:
+        backups[name] = replace(settings_for(None, name), fallback=name)
+    copies = {
+        secondary.name: CopyRun(
+            settings=settings_for(Task.COPY, secondary.name),
+            schedule=Schedule.parse(secondary.schedule, backup.time_zone) if secondary.schedule else None,
+            spec=None if secondary in backup.secondary_targets else backup,
+        )
+        for secondary in backup.secondaries
+    }
+    return SlotRuns(backups, copies, fallback_locations(backup, primary.prefix, secrets))
 
 
 def fallback_locations(backup: BackupSpec, prefix: str, secrets: str) -> dict[str, BackupLocation]:
-    """The cluster's folder `prefix` in each fallback target, by the target's name."""
+    """Return the location of the cluster's folder, `prefix`, in each fallback target, by target name."""
     locations = {}
     for name in backup.fallback_names:
         target = backup.at(name).target
@@ -110,5 +110,5 @@ def fallback_locations(backup: BackupSpec, prefix: str, secrets: str) -> dict[st
 
 
 def settings_of_copy(settings: RunSettings, backup: BackupSpec, name: str, secrets: str) -> RunSettings:
-    """The settings with this target of the document as the place for copies. Raises ConfigurationError."""
+    """Return the settings with the named target as the copy destination. Raises ConfigurationError."""
     return with_copies_to(settings, backup, name, f"{secrets}/{backup.at(name).target.credentials_secret}")

@@ -1,6 +1,6 @@
-"""Applies a command's options to a document. Each replaces only what it names; the rest stays.
+"""Applies a command's options to a document. Each option overrides only its own field.
 
-`tests/cli/test_overrides.py` finds every option beside --config, and requires a statement about it.
+`tests/cli/test_overrides.py` requires a declared behaviour for every option that can accompany --config.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.core.verify.scrub import ScrubPolicy
 
-#: The rules that drop backups, each unset. They only make sense together, so one option replaces them all.
+#: The retention rules, all unset. They only make sense together, so one option replaces them all.
 _NO_RULES: Mapping[str, Any] = {
     **dict.fromkeys(
         ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthly", "keep_yearly"), 0
@@ -34,9 +34,9 @@ _NO_RULES: Mapping[str, Any] = {
 def retention_with(
     own: RetentionPolicy | None, spec: BackupSpec | None, given: Mapping[str, Any]
 ) -> RetentionPolicy | None:
-    """The policy `own` with the `given` fields. None if neither has a policy.
+    """Return the policy with the overrides applied, or None if neither defines a policy.
 
-    The time zone, `min_keep`, `count_adopted` and the lock stay unless they are given themselves.
+    The time zone, `min_keep`, `count_adopted` and the lock are kept unless explicitly overridden.
     """
     if own is None:
         if given.keys() <= {"time_zone"}:
@@ -53,25 +53,26 @@ def retention_with(
 
 
 def scrub_with(spec: BackupSpec | None, given: Mapping[str, int]) -> ScrubPolicy:
-    """The policy of `spec.backup.scrub`, or else the default one, with the `given` fields."""
-    own = ScrubPolicy()
+    """Return the policy of `spec.backup.scrub`, or the default policy, with the overrides applied."""
+    policy = ScrubPolicy()
     if spec is not None and spec.scrub is not None:
-        own = ScrubPolicy(every_days=spec.scrub.every_days, max_bytes=spec.scrub.max_bytes_per_run)
-    return replace(own, **given)
+        policy = ScrubPolicy(every_days=spec.scrub.every_days, max_bytes=spec.scrub.max_bytes_per_run)
+    return replace(policy, **given)
 
 
 def copies_with(spec: BackupSpec | None, given: Selection, now: datetime) -> Selection:
-    """The backups to copy to the document's secondary target: its `maxAge` holds unless a time is given."""
+    """Limit the selection to `spec.backup.copy.maxAge`, unless it already has a time range."""
     if spec is None or spec.copy is None or not spec.copy.max_age or given.since or given.until:
         return given
     return replace(given, since=now - parse_duration(spec.copy.max_age))
 
 
 def server_with(document: OpenBaoCluster, given: ConnectionSpec, token_file: str) -> OpenBaoCluster:
-    """The document with the addresses, the CA, the server name and the token that are given."""
-    spec, connection = document.spec, document.spec.connection
+    """Return the document with its addresses, CA, server name and token overridden where specified."""
+    spec = document.spec
+    connection = spec.connection
     if given.addresses:
-        # What the document allows is about its own servers.
+        # The document's `allowInsecure` applies only to its own addresses.
         connection = replace(
             connection or ConnectionSpec(), addresses=given.addresses, service=None, allow_insecure=False
         )

@@ -1,9 +1,8 @@
-"""Turns the documents of a restore and its cluster into the settings of the restore's Job.
+"""Builds and validates the settings of a restore's Job from the restore and cluster documents.
 
-The paths are those of backup Jobs. If the target of the safety backup uses another Secret, its credentials
-have a folder of their own.
-
-Reads the parts of a cluster's document that a restore needs. Errors in other parts do not block it.
+Only the parts of the cluster document that the restore needs are parsed, so errors elsewhere do not block it.
+Secrets have the same paths as in backup Jobs. If the safety backup's target uses a different Secret, it gets
+a folder of its own.
 """
 
 from __future__ import annotations
@@ -35,14 +34,14 @@ from bao_backup.core.restore.backup_choice import with_latest_spelled_out
 from bao_backup.core.restore.settings import BackupChoice, BackupLocation, OtherSource, RestoreSettings
 from bao_backup.core.server.auth_methods import AuthMethod, Proof
 
-#: The Secret with the credentials for the safety backup, if it is another one.
+#: The credentials for the safety backup, if they differ from the source's.
 SAFETY_CREDENTIALS_FOLDER = "/etc/bao/backup/safety-credentials"
-#: Has a folder with the credentials of each secondary target.
+#: Contains one credentials folder for each secondary target.
 FALLBACKS_FOLDER = "/etc/bao/backup/fallbacks"
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
-#: What a restore may take from `spec.backup`: where the backup is or the safety backup goes, where its Job
+#: The `spec.backup` fields a restore uses: where the backup is or the safety backup goes, where its Job
 #: can run, whose signatures count, and who signs the safety backup.
 _TAKEN = ("target", "jobTemplate", "signing", "trustedKeys")
 #: Replaces the schedule, which `spec.backup` requires, but no restore needs.
@@ -52,7 +51,7 @@ _ANY_SCHEDULE = "@daily"
 def restore_settings_from_documents(
     restore: OpenBaoRestore, cluster: OpenBaoCluster, *, audience: str
 ) -> RestoreSettings:
-    """The settings of the restore in a pod.
+    """Return the settings of the restore in a pod.
 
     Args:
         restore: which backup, and how.
@@ -62,14 +61,17 @@ def restore_settings_from_documents(
     Raises DocumentError, which names each field that does not work on Kubernetes.
     """
     problems = restore_problems(restore, cluster)
-    source, login = source_target(restore, cluster), restore_login(restore, cluster)
+    source = source_target(restore, cluster)
+    login = restore_login(restore, cluster)
     if source is None or login is None or problems:
         name = f"{restore.metadata.namespace}/{restore.metadata.name}"
         hint = "fix the problem, and create a new OpenBaoRestore: this one is not retried"
         raise DocumentError(f"create a Job for the restore {name}", problems, hint=hint)
-    safety, backup = safety_target(restore, cluster), cluster.spec.backup
-    signs = safety is not None and backup is not None and backup.signing is not None
-    others, place = _other_sources(restore, cluster), _place(source, cluster, IN_POD.storage)
+    safety = safety_target(restore, cluster)
+    backup = cluster.spec.backup
+    signs_safety_backup = safety is not None and backup is not None and backup.signing is not None
+    other_sources = _other_sources(restore, cluster)
+    location = _place(source, cluster, IN_POD.storage)
     return RestoreSettings(
         namespace=cluster.metadata.namespace,
         name=cluster.metadata.name,
@@ -78,15 +80,15 @@ def restore_settings_from_documents(
         # The same for every start, even if the Job must be created again.
         accepted=restore.metadata.creation_timestamp,
         bao=server_access(cluster, login, IN_POD, audience=audience),
-        choice=with_latest_spelled_out(_backup_choice(restore.spec.source), place.prefix),
-        source=place,
-        other_sources=others,
-        unattended=bool(others),
+        choice=with_latest_spelled_out(_backup_choice(restore.spec.source), location.prefix),
+        source=location,
+        other_sources=other_sources,
+        unattended=bool(other_sources),
         initialize=restore.spec.initialize,
         force=restore.spec.force,
         accept_other_keys=restore.spec.accept_other_keys,
         safety=_place(safety, cluster, _safety_folder(safety, source)) if safety else None,
-        signing_key=f"{IN_POD.signing}/{SIGNING_KEY}" if signs else "",
+        signing_key=f"{IN_POD.signing}/{SIGNING_KEY}" if signs_safety_backup else "",
         identities=(IN_POD.identity,) if restore.spec.identity_secret else (),
         trusted_keys=backup.trusted_keys if backup else (),
         deadline_seconds=own_deadline(restore.spec.active_deadline_seconds),
@@ -94,8 +96,9 @@ def restore_settings_from_documents(
 
 
 def _other_sources(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[OtherSource, ...]:
-    """The targets that may have the backup besides the primary one, unless the restore names its source."""
-    backup, source = cluster.spec.backup, restore.spec.source
+    """Return the secondary targets to search for the backup: none if the restore names its source."""
+    backup = cluster.spec.backup
+    source = restore.spec.source
     if backup is None or source.target or source.target_name:
         return ()
     return tuple(
@@ -109,12 +112,13 @@ def _other_sources(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[Ot
 
 
 def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | None:
-    """The login: the restore's own, or else the cluster's role for restores. None without any.
+    """Return the restore's own login, else one with the cluster's restore role, else None.
 
     An empty audience means the manager's default. With `initialize`, the login is a token without a Secret:
     the run gets it from the server that it initialises.
     """
-    spec, oidc = restore.spec, cluster.spec.self_init.oidc
+    spec = restore.spec
+    oidc = cluster.spec.self_init.oidc
     if spec.initialize:
         return Auth(method=AuthMethod.TOKEN)
     auth = spec.auth
@@ -133,9 +137,9 @@ def restore_login(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Auth | No
 
 
 def restore_template(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> JobTemplate:
-    """The restore's `jobTemplate`, or else that of the cluster's backups without its ServiceAccount.
+    """Return the restore's `jobTemplate`, or else the backup template without its ServiceAccount.
 
-    The OpenBao role of a ServiceAccount for backups can only read.
+    The backup ServiceAccount is dropped because its OpenBao role is read-only.
     """
     backup = cluster.spec.backup
     if restore.spec.job_template is not None or backup is None or backup.job_template is None:
@@ -144,7 +148,7 @@ def restore_template(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> JobTem
 
 
 def restore_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[Problem, ...]:
-    """The fields that are valid in both documents, but do not work on Kubernetes.
+    """Return the fields of both documents that are valid, but do not work on Kubernetes.
 
     Fields of the cluster's document are marked as such.
     """
@@ -153,29 +157,30 @@ def restore_problems(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> tuple[
 
 
 def _wrong(restore: OpenBaoRestore, cluster: OpenBaoCluster) -> Iterator[tuple[str, str]]:
-    """The problems: path below `spec`, and the expected value."""
-    source, safety = source_target(restore, cluster), safety_target(restore, cluster)
+    """Yield (path below `spec`, expected value) for each problem in the restore document."""
+    source = source_target(restore, cluster)
+    safety = safety_target(restore, cluster)
     template = restore_template(restore, cluster)
     yield from login_problems(restore.spec.auth)
     if restore_login(restore, cluster) is None:
-        ways = "auth, jwtAuthRole or tokenSecretRef, or spec.restore.jwtAuthRole of the cluster"
-        yield "auth", f"expected a login: {ways}"
+        alternatives = "auth, jwtAuthRole or tokenSecretRef, or spec.restore.jwtAuthRole of the cluster"
+        yield "auth", f"expected a login: {alternatives}"
     if source is None and restore.spec.source.target_name and cluster.spec.backup:
         yield "source.targetName", f"expected one of {', '.join(cluster.spec.backup.target_names)}"
         return
     if source is None:
         yield "source.target", "expected this field, since the cluster has no spec.backup.target"
         return
-    used = [UsedTarget("source.target.path", source, writes=safety == source)]
+    used_targets = [UsedTarget("source.target.path", source, writes=safety == source)]
     if safety is not None and safety != source:
-        used.append(UsedTarget("the path of the cluster's backup target", safety))
-    borrowed = (
+        used_targets.append(UsedTarget("the path of the cluster's backup target", safety))
+    inherited_note = (
         ""
         if restore.spec.job_template
         else "; without one here, the cluster's spec.backup.jobTemplate applies"
     )
-    for path, expected in template_problems(template, used):
-        yield path, expected + borrowed
+    for path, expected in template_problems(template, used_targets):
+        yield path, expected + inherited_note
     if restore.spec.source.target is not None:
         for path, expected in account_problems(template, source):
             yield f"source.target.{path}", expected
@@ -201,21 +206,21 @@ def _backup_choice(source: RestoreSourceSpec) -> BackupChoice:
 
 
 def _place(target: Target, cluster: OpenBaoCluster, folder: str) -> BackupLocation:
-    names = cluster.metadata
+    metadata = cluster.metadata
     return BackupLocation(
         target=target,
         credentials=credentials_in_pod(target, folder),
-        prefix=cluster_prefix(target.path_prefix, names.namespace, names.name),
+        prefix=cluster_prefix(target.path_prefix, metadata.namespace, metadata.name),
     )
 
 
 def _safety_folder(safety: Target, source: Target) -> str:
-    same = safety.credentials_secret == source.credentials_secret
-    return IN_POD.storage if same else SAFETY_CREDENTIALS_FOLDER
+    shares_secret = safety.credentials_secret == source.credentials_secret
+    return IN_POD.storage if shares_secret else SAFETY_CREDENTIALS_FOLDER
 
 
 def read_for_restore(document: Mapping[str, object], restore: OpenBaoRestore) -> OpenBaoCluster:
-    """The cluster's document, with no more of `spec.backup` than this restore needs.
+    """Parse the cluster document, keeping only the parts of `spec.backup` that this restore needs.
 
     Args:
         document: the decoded document of the cluster. It may be invalid.
@@ -226,9 +231,8 @@ def read_for_restore(document: Mapping[str, object], restore: OpenBaoRestore) ->
     """
     source = restore.spec.source
     if source.target is None and not source.target_name:
-        with suppress(
-            DocumentError
-        ):  # `spec.backup.copy` may have the backup, but must not block the restore
+        # `spec.backup.copy` may have the backup, but errors in it must not block the restore.
+        with suppress(DocumentError):
             return _read(document, restore, with_copy=True)
     return _read(document, restore, with_copy=source.target_name == COPY)
 
@@ -250,19 +254,23 @@ def needs_backup_settings(restore: OpenBaoRestore) -> bool:
 def _reduced(
     document: Mapping[str, object], restore: OpenBaoRestore, *, with_copy: bool
 ) -> Mapping[str, object]:
+    """Return the cluster document without the fields of `spec.backup` that the restore does not need."""
     spec = document.get("spec")
     backup = spec.get("backup") if isinstance(spec, Mapping) else None
     if not isinstance(spec, Mapping) or backup is None:
         return document
     reduced = {name: value for name, value in spec.items() if name != "backup"}
-    # Trusted keys count for every restore, whatever else it takes.
-    trusts = isinstance(backup, Mapping) and bool(backup.get("trustedKeys"))
-    if trusts or needs_backup_settings(restore):
-        taken = {}
+    # Trusted keys apply to every restore, even one that needs no other field.
+    has_trusted_keys = isinstance(backup, Mapping) and bool(backup.get("trustedKeys"))
+    if has_trusted_keys or needs_backup_settings(restore):
+        inherited = {}
         if isinstance(backup, Mapping):
-            # It may name another target, and a fallback may have the newest backup.
-            others = ("secondaryTargets",) if restore.spec.source.target is None else ()
-            copy = (COPY,) if with_copy else ()
-            taken = {name: backup[name] for name in (*_TAKEN, *others, *copy) if name in backup}
-        reduced["backup"] = {"schedule": _ANY_SCHEDULE, **taken}
+            field_names: list[str] = list(_TAKEN)
+            if restore.spec.source.target is None:
+                # The restore may name a secondary target, and a fallback may have the newest backup.
+                field_names.append("secondaryTargets")
+            if with_copy:
+                field_names.append(COPY)
+            inherited = {name: backup[name] for name in field_names if name in backup}
+        reduced["backup"] = {"schedule": _ANY_SCHEDULE, **inherited}
     return {**document, "spec": reduced}

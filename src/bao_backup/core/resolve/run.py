@@ -1,6 +1,6 @@
 """Turns a document into the settings of a run, given the paths of its Secrets' files.
 
-The settings have the document's own parts, in which files take the place of Secrets.
+The settings reuse the document's structs, with file paths in place of Secret references.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ DEADLINE_MARGIN = 60
 
 
 class SecretFiles(Value, frozen=True, kw_only=True):
-    """The paths of the files of a document's Secrets. Those of Secrets that it does not name are not used."""
+    """The paths of a document's Secrets. A path is unused if the document does not name that Secret."""
 
     #: The file with the CA of the servers.
     ca: str
@@ -56,7 +56,7 @@ class SecretFiles(Value, frozen=True, kw_only=True):
     copies: str
 
 
-#: The paths of the existing operator's Jobs, if they have them.
+#: The paths in a pod. They match those in the OpenBao operator's Jobs, where these have the same Secret.
 IN_POD = SecretFiles(
     ca=DEFAULT_CA_FILE,
     token=f"{DEFAULT_TOKEN_FOLDER}/token",
@@ -71,29 +71,31 @@ IN_POD = SecretFiles(
 
 
 def files_on_this_machine(document: OpenBaoCluster, secrets: str) -> SecretFiles:
-    """The paths in the folder `secrets`, with a folder for each Secret, and in it a file for each key."""
-    connection, backup, login = document.spec.connection, document.spec.backup, document.login
+    """Return the Secrets' paths under `secrets`, which has one folder per Secret and one file per key."""
+    connection = document.spec.connection
+    backup = document.spec.backup
+    login = document.login
     ca = ca_secret(document)
     certificate = connection.client_cert_secret_ref if connection else None
     signing = backup.signing if backup else None
     unseal = backup.drills.unseal if backup and backup.drills else None
-    copies = backup.secondaries[-1].target if backup and backup.secondaries else None
-    own_login = f"{secrets}/{login.secret if login else ''}"
+    copy_target = backup.secondaries[-1].target if backup and backup.secondaries else None
+    login_folder = f"{secrets}/{login.secret if login else ''}"
     return SecretFiles(
         ca=f"{secrets}/{ca.name}/{ca.key}" if ca else "",
-        token=f"{own_login}/token",
+        token=f"{login_folder}/token",
         client_certificate=f"{secrets}/{certificate.name if certificate else ''}",
-        login=own_login,
+        login=login_folder,
         storage=f"{secrets}/{backup.target.credentials_secret if backup else ''}",
         signing=f"{secrets}/{signing.secret_ref.name if signing else ''}",
         unseal=f"{secrets}/{unseal.secret_ref.name if unseal else ''}",
         identity=f"{secrets}/{backup.drills.identity_secret if backup and backup.drills else ''}",
-        copies=f"{secrets}/{copies.credentials_secret if copies else ''}",
+        copies=f"{secrets}/{copy_target.credentials_secret if copy_target else ''}",
     )
 
 
 def run_settings(document: OpenBaoCluster, files: SecretFiles, *, audience: str = "") -> RunSettings:
-    """The settings of a run for this cluster, without a key and a slot.
+    """Return the settings of a run for this cluster, without a key or a slot.
 
     Args:
         document: a document with `spec.backup` and a login.
@@ -102,7 +104,8 @@ def run_settings(document: OpenBaoCluster, files: SecretFiles, *, audience: str 
 
     Raises DocumentError, which names the missing fields.
     """
-    backup, login = document.spec.backup, document.login
+    backup = document.spec.backup
+    login = document.login
     if backup is None or login is None:
         name = f"{document.metadata.namespace}/{document.metadata.name}"
         raise DocumentError(f"read the document {name}", missing_fields(document))
@@ -126,22 +129,22 @@ def run_settings(document: OpenBaoCluster, files: SecretFiles, *, audience: str 
 def with_drills(
     settings: RunSettings, document: OpenBaoCluster, files: SecretFiles, binary: str = ""
 ) -> RunSettings:
-    """The settings with what the document says of drills. `binary` replaces the program that it names."""
+    """Add the document's drill configuration to the settings. `binary` overrides its server binary."""
     drills = document.spec.backup.drills if document.spec.backup else None
     if drills is None or drills.server is None:
         return settings
     server = DrillServer(binary=binary or drills.server.binary)
-    own = DrillSettings(**asdict(replace(drills, server=server)))
+    drill_settings = DrillSettings(**asdict(replace(drills, server=server)))
     return replace(
         settings,
-        drills=own,
+        drills=drill_settings,
         unseal_folder=files.unseal if drills.unseal else "",
         identity_folder=files.identity if drills.identity_secret else "",
     )
 
 
 def with_reading_goal(settings: RunSettings, document: OpenBaoCluster) -> RunSettings:
-    """The settings with `objectives.maxVerifyAge`, if the document has it."""
+    """Add `objectives.maxVerifyAge` to the settings, if the document sets it."""
     backup = document.spec.backup
     if backup is None or backup.objectives is None or not backup.objectives.max_verify_age:
         return settings
@@ -154,7 +157,7 @@ def with_reading_goal(settings: RunSettings, document: OpenBaoCluster) -> RunSet
 
 
 def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFiles) -> RunSettings:
-    """The settings with the document's last secondary target, if it has one. Copies keep their keys."""
+    """Set the document's last secondary target, if any, as the copy destination. Copies keep their keys."""
     backup = document.spec.backup
     if backup is None or not backup.secondaries:
         return settings
@@ -162,25 +165,25 @@ def with_copies(settings: RunSettings, document: OpenBaoCluster, files: SecretFi
 
 
 def with_copies_to(settings: RunSettings, backup: BackupSpec, name: str, secret_folder: str) -> RunSettings:
-    """The settings with this target as the place for copies. Raises ConfigurationError."""
-    there = backup.at(name)
-    credentials = CredentialFiles(folder=secret_folder if there.target.credentials_secret else "")
+    """Set the named target as the copy destination. Raises ConfigurationError."""
+    destination = backup.at(name)
+    credentials = CredentialFiles(folder=secret_folder if destination.target.credentials_secret else "")
     rules = SecondaryRules(
         name=name,
-        policy=there.policy,
-        prunes=there.run_policy is not None and name != PRIMARY,
+        policy=destination.policy,
+        prunes=destination.run_policy is not None and name != PRIMARY,
         fallback=name in (PRIMARY, *backup.fallback_names),
         primary_policy=backup.policy if backup.prune and name in backup.fallback_names else None,
     )
     return replace(
         settings,
-        copies=BackupLocation(target=there.target, credentials=credentials, prefix=settings.prefix),
+        copies=BackupLocation(target=destination.target, credentials=credentials, prefix=settings.prefix),
         secondary=None if backup.copy and name == COPY else rules,
     )
 
 
 def missing_fields(document: OpenBaoCluster) -> tuple[Problem, ...]:
-    """The fields that every run needs, but that the document lacks."""
+    """Return the fields that every run needs and that are missing from the document."""
     if document.spec.backup is None:
         return (Problem("spec.backup", "expected this field, which says where backups go"),)
     if document.login is None:
@@ -192,12 +195,13 @@ def missing_fields(document: OpenBaoCluster) -> tuple[Problem, ...]:
 def server_access(
     document: OpenBaoCluster, login: Auth, files: SecretFiles, *, audience: str = ""
 ) -> ServerAccess:
-    """The cluster's servers with this login, as a run reaches them. `audience` is the default one."""
+    """Return the connection and login that a run uses. `audience` is the default token audience."""
     connection = document.spec.connection or ConnectionSpec()
-    certificate = (connection.client_cert_file, connection.client_key_file)
+    cert_file = connection.client_cert_file
+    key_file = connection.client_key_file
     if connection.client_cert_secret_ref:
-        folder = files.client_certificate
-        certificate = (f"{folder}/{CERTIFICATE_KEY}", f"{folder}/{PRIVATE_KEY}")
+        cert_file = f"{files.client_certificate}/{CERTIFICATE_KEY}"
+        key_file = f"{files.client_certificate}/{PRIVATE_KEY}"
     return ServerAccess(
         connection=replace(
             connection,
@@ -206,31 +210,32 @@ def server_access(
             ca_secret_ref=None,
             ca_file=files.ca if ca_secret(document) else connection.ca_file,
             client_cert_secret_ref=None,
-            client_cert_file=certificate[0],
-            client_key_file=certificate[1],
+            client_cert_file=cert_file,
+            client_key_file=key_file,
         ),
         auth=_with_file(login, files, audience),
     )
 
 
 def server_addresses(document: OpenBaoCluster) -> tuple[str, ...]:
-    """The URLs of the servers, from `spec.connection`, or else of the pods of a managed cluster.
+    """Return the server URLs from `spec.connection`, or else the pod URLs of a managed cluster.
 
     The headless Service has the cluster's name. So has the StatefulSet, until a blue-green promotion.
     """
-    name, namespace = document.metadata.name, document.metadata.namespace
+    name = document.metadata.name
+    namespace = document.metadata.namespace
     if document.spec.connection is not None:
         return addresses_of(document.spec.connection, namespace)
     revision = document.status.blue_green_text("blueRevision")
-    pods = f"{name}-{revision}" if re.fullmatch("[a-z0-9-]{1,63}", revision) else name
+    stateful_set = f"{name}-{revision}" if re.fullmatch("[a-z0-9-]{1,63}", revision) else name
     return tuple(
-        f"https://{pods}-{index}.{name}.{namespace}.svc:{OPENBAO_PORT}"
+        f"https://{stateful_set}-{index}.{name}.{namespace}.svc:{OPENBAO_PORT}"
         for index in range(document.spec.replicas)
     )
 
 
 def addresses_of(connection: ConnectionSpec, namespace: str) -> tuple[str, ...]:
-    """The URLs of the servers. The default namespace of a Service is that of the document."""
+    """Return the connection's server URLs. `namespace` is the default for a Service that names none."""
     service = connection.service
     if service is None:
         return connection.addresses
@@ -238,9 +243,9 @@ def addresses_of(connection: ConnectionSpec, namespace: str) -> tuple[str, ...]:
 
 
 def ca_secret(document: OpenBaoCluster) -> CaSecret | None:
-    """The Secret with the CA of the servers. None: use a file, or the system's CAs.
+    """Return the Secret with the servers' CA, or None if a file or the system's CAs are used.
 
-    For clusters that it manages, the existing operator keeps the CA in `<cluster>-tls-ca`.
+    For clusters that it manages, the OpenBao operator keeps the CA in `<cluster>-tls-ca`.
     """
     if document.spec.connection is not None:
         return document.spec.connection.ca_secret_ref
@@ -248,11 +253,12 @@ def ca_secret(document: OpenBaoCluster) -> CaSecret | None:
 
 
 def own_deadline(given: int) -> float:
-    """The run's own deadline in seconds: a minute before the external one, or a quarter for short ones."""
+    """Return the run's deadline in seconds: a minute before the external one, but at most 25% earlier."""
     return given - min(DEADLINE_MARGIN, given / 4)
 
 
 def _with_file(login: Auth, files: SecretFiles, audience: str) -> Auth:
+    """Return the login with the path of its credentials in place of a Secret reference."""
     if login.method.facts.proof is Proof.POD_TOKEN:
         return replace(login, file=login.file or DEFAULT_JWT_FILE, audience=login.audience or audience)
     if not login.secret:

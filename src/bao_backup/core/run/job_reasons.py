@@ -6,7 +6,7 @@ from bao_backup.core.values import Value
 
 
 class ReasonMeaning(Value, frozen=True, kw_only=True):
-    """The exit code and the remedy of a reason."""
+    """The exit code and the hint for one reason of a Job's failure."""
 
     exit_code: int
     hint: str

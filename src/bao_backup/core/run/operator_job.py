@@ -1,7 +1,4 @@
-"""Reads the settings of a run from the variables that the existing operator's Jobs set.
-
-An error names all missing and wrong variables at once.
-"""
+"""Parses the settings of a run from the environment of the OpenBao operator's Jobs."""
 
 from __future__ import annotations
 
@@ -38,10 +35,11 @@ T = TypeVar("T")
 def settings_of_operator(environment: Mapping[str, str]) -> RunSettings:
     """Read the settings of the run.
 
-    Raises ConfigurationError, which names all missing and wrong variables.
+    Raises ConfigurationError, which names all missing and invalid variables.
     """
     reader = _Reader(environment)
-    namespace, name = reader.name("CLUSTER_NAMESPACE"), reader.name("CLUSTER_NAME")
+    namespace = reader.name("CLUSTER_NAMESPACE")
+    name = reader.name("CLUSTER_NAME")
     kind = reader.checked("BACKUP_FILENAME_PREFIX", checked_kind).removesuffix("-")
     settings = RunSettings(
         namespace=namespace,
@@ -67,15 +65,15 @@ def settings_of_operator(environment: Mapping[str, str]) -> RunSettings:
 
 
 def _bao(reader: _Reader, namespace: str, name: str) -> ServerAccess:
-    """The pods of a StatefulSet, and a login with a JWT or a token."""
+    """Read the addresses of the StatefulSet's pods, and the JWT or token login."""
     replicas = reader.number("CLUSTER_REPLICAS", 1, 1, 99)
-    pods = reader.text("STATEFULSET_NAME") or name
+    stateful_set = reader.text("STATEFULSET_NAME") or name
     suffix = reader.text("CLUSTER_DOMAIN_SUFFIX").strip(".")
     domain = f"{name}.{namespace}.svc" + (f".{suffix}" if suffix else "")
-    addresses = tuple(f"https://{pods}-{index}.{domain}:8200" for index in range(replicas))
+    addresses = tuple(f"https://{stateful_set}-{index}.{domain}:8200" for index in range(replicas))
     method = reader.one_of("BACKUP_AUTH_METHOD", ("jwt", "token"), "jwt")
     if method == "token":
-        # Existing Jobs set either the file, or the folder with the file `token`.
+        # The operator's Jobs set either the file, or the folder with the file `token`.
         file = reader.text("BACKUP_TOKEN_PATH") or DEFAULT_TOKEN_FOLDER
         auth = Auth(method=AuthMethod.TOKEN, file=file)
     else:
@@ -154,8 +152,8 @@ class _Reader:
         return self._read(name, default, read, f"a whole number from {least} to {most}")
 
     def flag(self, name: str) -> bool:
-        words = {"true": True, "1": True, "false": False, "0": False}
-        return self._read(name, False, lambda value: words[value.lower()], "true or false")
+        booleans = {"true": True, "1": True, "false": False, "0": False}
+        return self._read(name, False, lambda value: booleans[value.lower()], "true or false")
 
     def one_of(self, name: str, choices: tuple[str, ...], default: str) -> str:
         def read(value: str) -> str:
@@ -164,6 +162,7 @@ class _Reader:
         return self._read(name, default, read, " or ".join(choices))
 
     def _read(self, name: str, default: T, read: Callable[[str], T], expected: str) -> T:
+        """Parse a variable. Return `default` if it is unset or invalid, and record a problem if invalid."""
         value = self.text(name)
         if not value:
             return default

@@ -10,11 +10,11 @@ from bao_backup.core.server.nodes import StaleStandbys, Standby
 from bao_backup.core.targets.emptied import Holdings
 from bao_backup.core.values import Moment, Value
 
-#: The start of a "warning" that only says what a check does not cover. Nobody is alerted by it.
+#: The prefix of a "warning" that only states what a check does not cover. It triggers no alert.
 NOT_CHECKED = "not checked: "
-#: The end of the message of a dry run.
+#: The suffix of a dry run's message.
 DRY_RUN = "this is a dry run: nothing was changed"
-#: Begins each warning about the data that a backup has lost. The finding `InventoryDropped` covers these.
+#: The prefix of warnings about data missing from a backup. The finding `InventoryDropped` covers these.
 SHRUNK = "backup has shrunk: "
 
 
@@ -32,7 +32,7 @@ class RetentionOutcome(Value, frozen=True, kw_only=True):
     dropped: tuple[str, ...] = ()
     #: One line for each refused deletion.
     failed: tuple[str, ...] = ()
-    #: How many further dropped and failed ones were left out to save space.
+    #: How many entries were omitted from `dropped` and `failed` to save space.
     more_dropped: int = 0
     more_failed: int = 0
 
@@ -48,7 +48,7 @@ class RetentionOutcome(Value, frozen=True, kw_only=True):
 
 
 class TargetFailure(Value, frozen=True, kw_only=True):
-    """Why one target did not take a backup, or its copy."""
+    """Why a backup or a copy to one target failed."""
 
     name: str
     reason: str
@@ -84,19 +84,19 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     keys: KeysProof | None = None
     #: The newest backup that holds far less than the one before it, until somebody accepts that.
     shrunk: str = ""
-    #: That loss for people, with the restore that probably caused it. Earlier releases do not say.
+    #: A description of that loss, with the restore that probably caused it. Older releases omit it.
     loss: str = ""
-    #: Both sides of the newest fork, for people, until somebody accepts it.
+    #: A description of both sides of the newest fork, until somebody accepts it.
     forked: str = ""
-    #: Whether the backup is plain, and recent ones in its target are encrypted.
+    #: Whether the backup is unencrypted although recent ones in its target are encrypted.
     encryption_stopped: bool = False
     warnings: tuple[str, ...] = ()
-    #: When the credentials of a backup or a check end, the earliest first.
+    #: When the credentials of a backup or a check expire, the earliest first.
     expiries: tuple[Expiry, ...] = ()
     #: For a backup and a scrub: the last checks that a stored backup passed, as far as the run knows.
     last_verified: Moment | None = None
     last_drilled: Moment | None = None
-    #: For a backup: how far that drill came, as a `DrillLevel`.
+    #: For a backup: the `DrillLevel` that the last drill reached.
     last_drill_level: str = ""
     #: For a backup: its store, and how many backups the cluster's folder has after retention. 0: unknown.
     location: str = ""
@@ -115,14 +115,14 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
     source_target: str = ""
     #: For a restore: the key of the safety backup.
     safety_key: str = ""
-    #: For a restore: the standbys that answer with old policies and mounts until they are restarted.
+    #: For a restore: the standbys that serve stale policies and mounts until they are restarted.
     stale_standbys: StaleStandbys | None = None
     #: For a restore that initialised the server: whether it has the backup, and waits for its unseal keys.
     awaiting_keys: bool = False
     #: For such a restore: the server that got the backup, and whether the servers need a restart.
     restored_node: Standby | None = None
     restart_required: bool = False
-    #: For such a restore: what a person must do before all nodes serve the data. Empty: nothing.
+    #: For such a restore: what the user must do before all nodes serve the data. Empty: nothing.
     next_step: str = ""
     #: For a drill: the measured recovery time.
     recovery_seconds: float = 0.0
@@ -131,10 +131,12 @@ class Result(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def loss_in_words(self) -> str:
-        """The loss that waits for `accept`. Empty if there is none."""
-        return self.loss or (self.shrunk and f"{self.shrunk} has shrunk")
+        """A description of the loss that is waiting for `accept`, or "" if there is none."""
+        if self.loss:
+            return self.loss
+        return f"{self.shrunk} has shrunk" if self.shrunk else ""
 
     @property
     def succeeded(self) -> bool:
-        """Whether there is a proven backup at `key`."""
+        """Whether the run succeeded. After a backup run, this means that the backup is stored at `key`."""
         return self.outcome is Outcome.SUCCEEDED

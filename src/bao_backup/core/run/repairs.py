@@ -1,4 +1,4 @@
-"""Whether work that passed has looked where its predecessor found damage. Cron and the managers ask here."""
+"""Decides whether a successful run covered the damage that an earlier run found, for cron and managers."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from bao_backup.core.errors.drill import DAMAGE
 from bao_backup.core.errors.storage import ObjectNotFoundError
 from bao_backup.core.run.outcome import Result
 
-#: The failures whose cause a listing shows.
+#: The failure reasons whose cause is visible in a listing.
 DAMAGED_OR_LOST = DAMAGE | {ObjectNotFoundError.reason}
 
 
@@ -14,7 +14,7 @@ def misses_damage(result: Result, *, emptied: bool) -> bool:
     """Whether the run may have passed only because it did not read the damaged backup.
 
     Args:
-        result: of a run that passed.
+        result: the result of a successful run.
         emptied: whether it read a primary target that has lost its earlier backups, as an unmounted disk
             has. A secondary target is refilled by the next copy, so its scrub counts.
     """

@@ -1,8 +1,9 @@
-"""Requests for a backup now: the class that one asks for, and how its author follows it in the status.
+"""On-demand backup requests: their backup class, and how to track them in the cluster's status.
 
-A request is one text, since it travels as the value of an annotation. Its beginning names the class.
-A gate is the command that waits for a backup before an upgrade. Its request ends with it: a later backup of
-that class would hold upgraded data, and retention would delete a real one for it.
+A request is a single string, because it is passed as an annotation value. Its prefix names the class.
+
+A gate is the command that waits for a backup before an upgrade. Its request expires when the gate exits: a
+later backup of that class would hold upgraded data, and retention would delete a real one to keep it.
 """
 
 from __future__ import annotations
@@ -15,14 +16,14 @@ from bao_backup.core.catalog.selection import ORDINARY
 from bao_backup.core.documents.status import Attempt, BackupStatus
 from bao_backup.core.errors.configuration import ConfigurationError
 
-#: The classes that people may ask for. Others are made by restores and by `reseal`.
+#: The classes that users may request. The others are created by restores and by `reseal`.
 REQUESTED_CLASSES = (ORDINARY, PRE_UPGRADE_KIND)
-#: How the request of a gate ends.
+#: The suffix of a gate's request.
 WITH_GATE = "-while-gate-waits"
 
 
 def trigger_of_class(name: str) -> Trigger:
-    """The trigger of a requested backup of this class. Raises ConfigurationError for another class."""
+    """Return the trigger for a backup of this class. Raises ConfigurationError if it cannot be requested."""
     if name not in REQUESTED_CLASSES:
         raise ConfigurationError(
             f"take a backup of class {name[:100]!r}",
@@ -33,27 +34,27 @@ def trigger_of_class(name: str) -> Trigger:
 
 
 def trigger_of_request(request: str) -> Trigger:
-    """The trigger of the run for this request."""
+    """Return the trigger of the run for this request."""
     return Trigger.PRE_UPGRADE if request.startswith(PRE_UPGRADE_KIND) else Trigger.MANUAL
 
 
 def kind_of_trigger(trigger: Trigger) -> str:
-    """The class in the key of a scheduled or requested backup. Empty for an ordinary one."""
+    """Return the class prefix for the key of a backup with this trigger, or "" for an ordinary backup."""
     return PRE_UPGRADE_KIND if trigger is Trigger.PRE_UPGRADE else ""
 
 
 def request_for(trigger: Trigger, unique: str) -> str:
-    """The request for a run with this trigger. `unique` tells it from all earlier ones."""
+    """Build the request for a run with this trigger. `unique_id` distinguishes it from earlier requests."""
     return "-".join(filter(None, (kind_of_trigger(trigger), unique)))
 
 
 def has_gate(request: str) -> bool:
-    """Whether the request ends with its gate."""
+    """Whether the request comes from a gate, and so expires when the gate exits."""
     return request.startswith(PRE_UPGRADE_KIND) and request.endswith(WITH_GATE)
 
 
 def check_class(request: str, trigger: Trigger) -> None:
-    """Raise ConfigurationError if the request's run has another trigger than the request asks for."""
+    """Raise ConfigurationError if the run's trigger does not match the requested class."""
     if trigger is not trigger_of_request(request):
         raise ConfigurationError(
             f"wait for {request}",
@@ -63,40 +64,47 @@ def check_class(request: str, trigger: Trigger) -> None:
 
 
 class RequestState(Enum):
-    """What the status says of a request."""
+    """The state of a request, according to the cluster's status."""
 
-    #: It waits, or its run is under way.
+    #: The request is pending, or its run is in progress.
     OPEN = auto()
     SUCCEEDED = auto()
     FAILED = auto()
-    #: Another request replaced it, or later runs hide how it ended. Only a new request gets an answer.
+    #: Another request replaced it, or later runs overwrote its outcome. Only a new request gets a result.
     LOST = auto()
 
 
 def follow_request(
     request: str, run: Attempt | None, status: BackupStatus, annotation: str
 ) -> tuple[RequestState, Attempt | None]:
-    """The state of a request, and its run once that is known. No other run ever counts for it.
+    """Return the state of a request, and its run once that is known. Other runs never satisfy it.
 
     Args:
-        request: what was asked.
+        request: the request to track.
         run: its run, as the last call returned it.
         status: the cluster's status now.
         annotation: the request that the cluster has now; empty if there is none.
     """
-    attempt, good = status.attempt, status.last_successful_backup
-    handled = status.last_handled_manual_trigger
-    # A slot's attempt may have taken the place of the request's by now, even one that began earlier.
-    if run is None and handled == request and attempt and attempt.trigger is not Trigger.SCHEDULED:
+    attempt = status.attempt
+    last_success = status.last_successful_backup
+    last_handled = status.last_handled_manual_trigger
+    # A scheduled attempt may have replaced the request's attempt by now, even one that began earlier.
+    if run is None and last_handled == request and attempt and attempt.trigger is not Trigger.SCHEDULED:
         run = attempt
     if run and attempt and attempt.target and (attempt.slot, attempt.trigger) == (run.slot, run.trigger):
         run = attempt  # a fallback target has taken over
     if run is None:
-        return RequestState.LOST if annotation in ("", handled) else RequestState.OPEN, None
-    if good is not None and good.key == run.key:
+        state = RequestState.LOST if annotation in ("", last_handled) else RequestState.OPEN
+        return state, None
+    if last_success is not None and last_success.key == run.key:
         return RequestState.SUCCEEDED, run
     if attempt is not None and attempt.key == run.key and not attempt.settled:
         return RequestState.OPEN, run
-    hidden = good is not None and good.time >= run.accepted and (attempt is None or attempt.key != run.key)
-    failed = status.last_failure_time is not None and status.consecutive_failures > 0
-    return RequestState.FAILED if failed and not hidden else RequestState.LOST, run
+    is_superseded = (
+        last_success is not None
+        and last_success.time >= run.accepted
+        and (attempt is None or attempt.key != run.key)
+    )
+    has_failed = status.last_failure_time is not None and status.consecutive_failures > 0
+    state = RequestState.FAILED if has_failed and not is_superseded else RequestState.LOST
+    return state, run

@@ -28,7 +28,7 @@ LARGEST_RESULT = 3500
 
 
 class _Room(NamedTuple):
-    """Limits for the result: bytes of JSON texts, and lines of each list."""
+    """Size limits for the parts of a result. Bytes are counted after JSON encoding."""
 
     message: int
     lines: int
@@ -53,7 +53,7 @@ def succeeded(
     keys: KeysProof | None = None,
     shrunk: str = "",
 ) -> Result:
-    """The result of a successful backup, from its receipt."""
+    """Build the result of a successful backup from its receipt."""
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="BackupSucceeded",
@@ -80,18 +80,19 @@ def succeeded(
 
 
 def restored(done: CompletedRestore) -> Result:
-    """The result of a successful restore. Size, digest and Raft position are those of the snapshot."""
-    urgent = 1 if done.stale_standbys else 0
+    """Build the result of a successful restore. Size, digest and Raft position are the snapshot's."""
+    urgent_steps = 1 if done.stale_standbys else 0
     return Result(
         outcome=Outcome.SUCCEEDED,
         reason="RestoreSucceeded",
         message="; ".join(
             (
-                *done.next_steps[:urgent],
+                *done.next_steps[:urgent_steps],
                 f"{done.key} is restored to {done.namespace}/{done.name}",
                 f"{done.leader.address} {done.evidence}",
-                # Commands need lines of their own. Whoever shows them makes them from `stale_standbys`.
-                *(step for step in done.next_steps[urgent:] if "\n" not in step),
+                # Skip steps with commands, which need several lines. Readers rebuild them from
+                # `stale_standbys`.
+                *(step for step in done.next_steps[urgent_steps:] if "\n" not in step),
             )
         ),
         exit_code=0,
@@ -112,14 +113,18 @@ def restored(done: CompletedRestore) -> Result:
 
 
 def initialized(done: CompletedInit, *, in_job: bool) -> Result:
-    """The result of a successful restore into new servers. The manager of a Job words the next steps."""
+    """Build the result of a successful restore into new servers.
+
+    For a Job, the message omits the next steps: its manager writes them.
+    """
+    message_steps = () if in_job else done.next_steps
     return replace(
         restored(done),
         reason="RestoreAwaitingKeys" if done.awaiting_keys else "RestoreSucceeded",
-        message="; ".join((done.headline, *(() if in_job else done.next_steps))),
+        message="; ".join((done.headline, *message_steps)),
         server_product=done.leader.product,
         cluster_id=done.leader.cluster_id,
-        warnings=(*done.warnings, *(NOT_CHECKED + what for what in done.not_checked)),
+        warnings=(*done.warnings, *(NOT_CHECKED + subject for subject in done.not_checked)),
         awaiting_keys=done.awaiting_keys,
         restored_node=done.node,
         restart_required=done.restart_required,
@@ -128,7 +133,7 @@ def initialized(done: CompletedInit, *, in_job: bool) -> Result:
 
 
 def planned(proposal: Proposal, started: datetime, finished: datetime) -> Result:
-    """The result of a dry run that found no obstacle."""
+    """Build the result of a successful dry run of a restore."""
     key = proposal.stored.key
     return Result(
         outcome=Outcome.SUCCEEDED,
@@ -161,7 +166,7 @@ def failed(  # noqa: PLR0913 - fields of the result that are not in the error
     warnings: tuple[str, ...] = (),
     safety_key: str = "",
 ) -> Result:
-    """The result of a failed run, with the exit code and reason of the error."""
+    """Build the result of a failed run, with the error's exit code and reason."""
     return Result(
         outcome=Outcome.FAILED,
         reason=error.reason,
@@ -180,30 +185,34 @@ def failed(  # noqa: PLR0913 - fields of the result that are not in the error
 
 def encode_result(result: Result) -> bytes:
     """Encode the result as JSON of at most 3,500 bytes. Long texts and lists are shortened."""
-    whole = _Room(LARGEST_RESULT, LARGEST_RESULT, LARGEST_RESULT)
-    for room in (whole, *_ROOMS):
-        body = msgspec.json.encode(_shortened(result, room))
+    loosest = _Room(LARGEST_RESULT, LARGEST_RESULT, LARGEST_RESULT)
+    for limits in (loosest, *_ROOMS):
+        body = msgspec.json.encode(_shortened(result, limits))
         if len(body) <= LARGEST_RESULT:
-            return _with_more_warnings(result, room) or body
+            return _with_more_warnings(result, limits) or body
     # Two keys of maximum length: keep the safety key, since the document has the other one.
     return msgspec.json.encode(_shortened(replace(result, key=""), _ROOMS[-1]))
 
 
 def _with_more_warnings(result: Result, room: _Room) -> bytes:
-    """The result with as many further warnings as fit: no manager reads the log. Empty if none fits."""
-    fitting = b""
-    for more in range(1, len(result.warnings) - room.lines + 1 if room.lines else 0):
-        body = msgspec.json.encode(_shortened(result, room, more))
+    """Encode the result with as many warnings beyond the limit as fit. Return b"" if none fits.
+
+    Managers do not read the log, so they see only the warnings in the result.
+    """
+    largest_body = b""
+    omitted = len(result.warnings) - room.lines if room.lines else 0
+    for extra_count in range(1, omitted + 1):
+        body = msgspec.json.encode(_shortened(result, room, extra_count))
         if len(body) > LARGEST_RESULT:
             break
-        fitting = body
-    return fitting
+        largest_body = body
+    return largest_body
 
 
 def decode_result(body: bytes) -> Result | None:
-    """Decode an executor's result. None if there is none, or if it is invalid.
+    """Decode an executor's result. Return None if it is missing or invalid.
 
-    Its texts go into status, events and logs, and anybody may have written them: they are made printable.
+    Its strings are untrusted and end up in the status, events and logs, so they are made printable.
     """
     try:
         return _printable(decode_json(body, Result))
@@ -212,27 +221,30 @@ def decode_result(body: bytes) -> Result | None:
 
 
 def for_manager(result: Result | None) -> Result | None:
-    """The result of a manager's run, with hints that name the fields of its document."""
-    return result and replace(result, message=for_cluster_document(result.message))
+    """Reword the result of a manager's run so that its hints name document fields."""
+    if result is None:
+        return None
+    return replace(result, message=for_cluster_document(result.message))
 
 
 def _printable(value: T) -> T:
-    """The value with printable texts, also in lists and structs."""
-    changed: object = value
+    """Make all strings in a value printable, recursing into tuples and structs."""
+    sanitized: object = value
     if isinstance(value, str):
-        changed = printable(value)
+        sanitized = printable(value)
     elif isinstance(value, tuple):
-        changed = tuple(map(_printable, value))
+        sanitized = tuple(map(_printable, value))
     elif isinstance(value, msgspec.Struct):
         fields = {name: getattr(value, name) for name in value.__struct_fields__}
-        changed = replace(value, **{name: _printable(field) for name, field in fields.items()})
-    return cast("T", changed)
+        sanitized = replace(value, **{name: _printable(field) for name, field in fields.items()})
+    return cast("T", sanitized)
 
 
 def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
     retention = result.retention
     if retention is not None:
-        dropped, failed = _few(retention.dropped, room), _few(retention.failed, room)
+        dropped = _few(retention.dropped, room)
+        failed = _few(retention.failed, room)
         retention = replace(
             retention,
             dropped=dropped,
@@ -241,7 +253,7 @@ def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
             more_failed=retention.failed_count - len(failed),
         )
     warnings = _few(result.warnings, room._replace(lines=room.lines + more_warnings))
-    missing = len(result.warnings) - len(warnings)
+    omitted = len(result.warnings) - len(warnings)
     return replace(
         result,
         reason=_cut(result.reason, _LONGEST_NAME),
@@ -263,31 +275,32 @@ def _shortened(result: Result, room: _Room, more_warnings: int = 0) -> Result:
         stale_standbys=_few_standbys(result.stale_standbys, room),
         keys=_short_proof(result.keys, room),
         expiries=result.expiries if room.lines else result.expiries[:1],
-        warnings=(*warnings, f"and {missing} more") if missing else warnings,
+        warnings=(*warnings, f"and {omitted} more") if omitted else warnings,
     )
 
 
 def _short_proof(keys: KeysProof | None, room: _Room) -> KeysProof | None:
-    """The proof, without the key of the opened backup if that is too long."""
+    """Remove the opened backup's key from the proof if the key is too long."""
     return replace(keys, key="") if keys is not None and _size(keys.key) > room.line else keys
 
 
 def _few_standbys(stale: StaleStandbys | None, room: _Room) -> StaleStandbys | None:
-    """The first standbys that fit. They get more room than the message, which can be made from them."""
+    """Keep the first standbys that fit. They get more space than the message, which is derived from them."""
     if stale is None:
         return None
     nodes = stale.nodes
-    while nodes and len(msgspec.json.encode(nodes)) > (room.message + 1000 if room.lines else 0):
+    max_bytes = room.message + 1000 if room.lines else 0
+    while nodes and len(msgspec.json.encode(nodes)) > max_bytes:
         nodes = nodes[:-1]
-    more = None if stale.more is None else stale.more + len(stale.nodes) - len(nodes)
+    omitted = None if stale.more is None else stale.more + len(stale.nodes) - len(nodes)
     leader = stale.leader
     if leader is not None and len(msgspec.json.encode(leader)) > room.message:
         leader = Standby(name="the leader")
-    return replace(stale, nodes=nodes, more=more, leader=leader)
+    return replace(stale, nodes=nodes, more=omitted, leader=leader)
 
 
 def _whole_key(key: str) -> str:
-    """Return the key only if it fits: a part of a key would be another key."""
+    """Return the key, or "" if it is too long: a truncated key would name a different object."""
     return key if _cut(key, _LONGEST_KEY) == key else ""
 
 
@@ -296,28 +309,30 @@ def _few(lines: tuple[str, ...], room: _Room) -> tuple[str, ...]:
 
 
 def _cut(text: str, size: int) -> str:
-    """Cut the text so that its JSON, with a mark at the cut, has at most `size` bytes."""
+    """Truncate the text with an ellipsis, so that it takes at most `max_bytes` in JSON."""
     text = text[: size + 1].encode(errors="replace").decode()  # a file's name may hold invalid characters
     if _size(text) <= size:
         return text
-    room = size - len("…".encode())
+    remaining = size - len("…".encode())
     kept = ""
     for character in text:
-        room -= _size(character)
-        if room < 0:
+        remaining -= _size(character)
+        if remaining < 0:
             break
         kept += character
     return kept + "…"
 
 
 def _size(text: str) -> int:
-    """The size of the text in JSON, without quotes, in bytes."""
+    """Return the size of the text in JSON, in bytes and without the quotes."""
     return len(msgspec.json.encode(text)) - 2
 
 
 def may_blame_target(result: Result) -> bool:
-    """Whether another target may take a backup that failed. Not if the server failed, or after a signal."""
-    of_server = {each.exit_code for each in (LoginError, LeaderError, SnapshotError)}
+    """Whether a failed backup may succeed on another target. False after a server error or a signal."""
+    server_exit_codes = {error_type.exit_code for error_type in (LoginError, LeaderError, SnapshotError)}
     return not (
-        result.succeeded or result.exit_code in of_server or result.reason == InterruptedRunError.reason
+        result.succeeded
+        or result.exit_code in server_exit_codes
+        or result.reason == InterruptedRunError.reason
     )

@@ -1,9 +1,7 @@
-"""The settings of one run. `environment` passes them to an executor.
+"""The settings of one run, and the environment variables that pass them to its executor.
 
-Passes the settings of a run to its executor: one JSON document in the variable `BACKUP_CONFIG`.
-
-`CLUSTER_NAMESPACE`, `CLUSTER_NAME` and `BACKUP_KEY` are also set, for people who read the Job. None of these
-variables holds a secret: they only name the files with secrets.
+The settings are one JSON document in `BACKUP_CONFIG`. `CLUSTER_NAMESPACE`, `CLUSTER_NAME` and `BACKUP_KEY`
+are also set, for users who inspect the Job. No variable holds a secret, only the paths of secret files.
 """
 
 from __future__ import annotations
@@ -35,16 +33,17 @@ DEFAULT_CA_FILE = "/etc/bao/tls/ca.crt"
 DEFAULT_DEADLINE = 4 * 3600 - 60
 
 VARIABLE = "BACKUP_CONFIG"
-#: An older executor refuses unknown settings. It must still take the backup when the primary target fails.
+#: A separate variable, because an older executor rejects unknown settings, but must still take the backup
+#: when the primary target fails.
 _FALLBACK = "BACKUP_FALLBACK"
 
 
 class DrillSettings(RestoreTestSpec, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What the document says of drills. A run refuses fields that it does not know."""
+    """The document's drill configuration. A run rejects unknown fields."""
 
 
 class SecondaryRules(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What a copy must know of one of `secondaryTargets`."""
+    """The retention and fallback settings of one of `secondaryTargets`, for a copy run."""
 
     name: str
     #: None: it keeps everything.
@@ -68,7 +67,7 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     kind: str = ""
     #: Empty: the executor creates the key from the time.
     key: str = ""
-    #: Which receipt at the key is one of this very run: `core.catalog.names.run_nonce`.
+    #: Identifies a receipt at the key as written by this run: see `core.catalog.names.run_nonce`.
     nonce: str = ""
     slot: datetime | None = None
     trigger: Trigger = Trigger.SCHEDULED
@@ -84,17 +83,18 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     signing_key: str = ""
     #: If there is a key here, only backups with a signature of one of these keys count.
     trusted_keys: tuple[TrustedKey, ...] = ()
-    #: For drills: what the document says of them, and the folder of the Secret with the seal's keys.
+    #: For drills: their configuration, and the folder of the Secret with the seal's keys.
     drills: DrillSettings | None = None
     unseal_folder: str = ""
     #: For drills: the folder of the Secret with the identities that decrypt backups.
     identity_folder: str = ""
-    #: For scrubs: how recent the last reading must be.
+    #: For scrubs: the maximum age of a backup's last verification.
     reading_goal: ReadingGoal | None = None
-    #: For copies: the second place.
+    #: For copies: the destination.
     copies: BackupLocation | None = None
     secondary: SecondaryRules | None = None
-    #: Whether another target takes the backup if this one fails. Then a silent store is given up soon.
+    #: Whether another target takes the backup if this one fails. If so, an unresponsive store times out
+    #: early.
     has_fallback: bool = False
     #: The name of `target` if it is a fallback: for a backup into it, and for copies of such backups.
     fallback: str = ""
@@ -121,19 +121,19 @@ class RunSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 def to_environment(settings: RunSettings) -> dict[str, str]:
-    """The environment variables that pass these settings to an executor."""
-    apart = {_FALLBACK: settings.fallback} if settings.fallback and settings.key else {}
+    """Return the environment variables that pass these settings to an executor."""
+    fallback_variable = {_FALLBACK: settings.fallback} if settings.fallback and settings.key else {}
     return {
-        **apart,
+        **fallback_variable,
         "CLUSTER_NAMESPACE": settings.namespace,
         "CLUSTER_NAME": settings.name,
         "BACKUP_KEY": settings.key,
-        VARIABLE: encode_settings(replace(settings, fallback="") if apart else settings),
+        VARIABLE: encode_settings(replace(settings, fallback="") if fallback_variable else settings),
     }
 
 
 def from_environment(environment: Mapping[str, str]) -> RunSettings:
-    """Read the settings of one run: those of `to_environment`, or of the existing operator's Job.
+    """Parse a run's settings from variables set by `to_environment` or by the OpenBao operator.
 
     Raises:
         ConfigurationError: settings are missing, wrong, or in the format of another release.

@@ -1,4 +1,4 @@
-"""How a process carries out a task beside backups and restores: its command and its time."""
+"""The command, time limit and document of each maintenance task: check, scrub, drill, prune and copy."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ CHECK_WAIT = 300
 SCRUB_SECONDS = 6 * 3600
 #: How long one prune may take. What it does not delete is left to the next one.
 PRUNE_SECONDS = 3600
-#: A task ends itself so many seconds before its process is killed.
+#: A task times out this many seconds before its process is killed.
 MARGIN = 60
 
 
@@ -31,7 +31,7 @@ class TaskCommand(NamedTuple):
 
 
 def command_of(task: Task, backup: BackupSpec) -> TaskCommand:
-    """The command for this task of a cluster. It reads the cluster's settings from the environment."""
+    """Build the command for a cluster's task. The command reads its settings from the environment."""
     match task:
         case Task.CHECK:
             return TaskCommand(("check", "--wait", str(CHECK_WAIT)), CHECK_SECONDS)
@@ -49,14 +49,14 @@ def command_of(task: Task, backup: BackupSpec) -> TaskCommand:
         case Task.COPY:
             # The largest backup may take as long to copy as it took to make.
             seconds = backup.active_deadline_seconds
-            newest = ("--since", backup.copy.max_age) if backup.copy and backup.copy.max_age else ()
-            return TaskCommand(("copy", "--timeout", f"{seconds}s", *newest), seconds + MARGIN)
+            since_option = ("--since", backup.copy.max_age) if backup.copy and backup.copy.max_age else ()
+            return TaskCommand(("copy", "--timeout", f"{seconds}s", *since_option), seconds + MARGIN)
 
 
 def document_for(
     task: Task | None, document: OpenBaoCluster, target: str = "", source: str = ""
 ) -> OpenBaoCluster:
-    """The document as one run needs it. A run gets the Secrets of what is left in it.
+    """Reduce the document to the targets that one run uses. The run gets only the Secrets that remain.
 
     Args:
         task: None for a backup.
@@ -68,23 +68,26 @@ def document_for(
     if backup is None:
         return document
     if task is Task.COPY and target:
-        chosen = tuple(each for each in backup.secondaries if each.name == target)
-        backup = replace(backup.at(source or PRIMARY), secondary_targets=chosen)
+        destinations = tuple(secondary for secondary in backup.secondaries if secondary.name == target)
+        backup = replace(backup.at(source or PRIMARY), secondary_targets=destinations)
     elif task is Task.COPY:
         backup = replace(backup.at(source or PRIMARY), copy=backup.copy)
     elif target:
-        alone = backup.at(target)
-        later = backup.secondary_targets[backup.target_names.index(target) :] if task is None else ()
-        backup = replace(alone, secondary_targets=tuple(each for each in later if each.fallback))
+        target_spec = backup.at(target)
+        later_targets = backup.secondary_targets[backup.target_names.index(target) :] if task is None else ()
+        backup = replace(
+            target_spec,
+            secondary_targets=tuple(secondary for secondary in later_targets if secondary.fallback),
+        )
     if task is Task.PRUNE:
         backup = backup.as_pruner()
     return replace(document, spec=replace(document.spec, backup=backup))
 
 
 def document_at(document: OpenBaoCluster, name: str | None) -> OpenBaoCluster:
-    """The document with the target of this name in place of all. Raises ConfigurationError."""
+    """Return the document with the named target as its only target. Raises ConfigurationError."""
     backup = document.spec.backup
     if not name or backup is None:
         return document
-    alone = replace(backup, secondary_targets=()) if name == PRIMARY else backup.at(name)
-    return replace(document, spec=replace(document.spec, backup=alone))
+    target_spec = replace(backup, secondary_targets=()) if name == PRIMARY else backup.at(name)
+    return replace(document, spec=replace(document.spec, backup=target_spec))

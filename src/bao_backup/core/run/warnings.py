@@ -1,4 +1,4 @@
-"""Which warnings of a run its receivers are told."""
+"""Selects the warnings of a run that are sent to its receivers."""
 
 from __future__ import annotations
 
@@ -7,20 +7,24 @@ from bao_backup.core.run.outcome import NOT_CHECKED, SHRUNK, Result
 
 
 def warnings_to_tell(result: Result, *, reports_holds: bool = True) -> tuple[str, ...]:
-    """The result's warnings, without those that a finding of its own tells already.
+    """Return the result's warnings, except those that a separate finding already reports.
 
     `reports_holds`: whether a loss or a fork in this result becomes a finding.
     """
-    told = [failure.message for failure in result.failed_targets]
-    told += result.retention.failed if result.retention else ()
-    told += (result.key,) if result.key and not result.succeeded else ()
-    told += (ENCRYPTION_STOPPED,) if result.encryption_stopped else ()
-    if reports_holds:
-        # A long result is cut short. The backup's name is enough to recognise the fork.
-        told += (result.forked.partition(":")[0],) if result.forked else ()
-        told += (SHRUNK, f"{result.shrunk} has shrunk") if result.shrunk else ()
+    already_reported = [failure.message for failure in result.failed_targets]
+    if result.retention:
+        already_reported.extend(result.retention.failed)
+    if result.key and not result.succeeded:
+        already_reported.append(result.key)
+    if result.encryption_stopped:
+        already_reported.append(ENCRYPTION_STOPPED)
+    if reports_holds and result.forked:
+        # The description may be truncated. The backup's name is enough to recognise the fork.
+        already_reported.append(result.forked.partition(":")[0])
+    if reports_holds and result.shrunk:
+        already_reported.extend((SHRUNK, f"{result.shrunk} has shrunk"))
     return tuple(
         warning
         for warning in result.warnings
-        if not warning.startswith(NOT_CHECKED) and not any(text in warning for text in told)
+        if not warning.startswith(NOT_CHECKED) and not any(text in warning for text in already_reported)
     )

@@ -1,4 +1,5 @@
-"""The tasks beside backups and restores, for the command line and `bao_backup.api`.
+"""The tasks other than backup and restore: check, copy, drill, prune, scrub and verify.
 
-Never prints. Start with `table`; `frame` runs any of its rows as a process.
+Both the command line and `bao_backup.api` use them, so they never print. Start with `table`; `runner` runs
+any of its tasks as a process.
 """

@@ -48,7 +48,7 @@ class PreparedCheck(NamedTuple):
     bao: ServerAccess | None
     #: The second target. None: there is none, or its credentials are not here.
     copies: BackupLocation | None = None
-    #: Whether drills run on this machine. A check's Job knows of none: theirs have other rights.
+    #: Whether drills run on this machine. False in a check's Job: drill Jobs have other permissions.
     drills: bool = False
     #: The keys that the document trusts.
     trusted: Sequence[PublicKey] = ()
@@ -58,24 +58,26 @@ class PreparedCheck(NamedTuple):
     drill_identities: str = ""
 
     def flow(self, context: RunContext, environment: Mapping[str, str] | None = None) -> CheckFlow:
-        """The flow of the check. Nothing is sent yet.
+        """Build the check's flow. No request is sent yet.
 
         `environment` holds the store's credentials if the location names no folder. None: this process's.
         """
-        bao, probed = self.bao, _for_probes(self.location)
+        bao = self.bao
+        location = _for_probes(self.location)
         copies = None if self.copies is None else _for_probes(self.copies)
-        of_store = expiries_of_location(probed.target, probed.credentials, environment)
+        store_expiries = expiries_of_location(location.target, location.credentials, environment)
+        load_drill_identities = (
+            partial(identities_in, [self.drill_identities]) if self.drill_identities else None
+        )
         return CheckFlow(
-            replace(self.order, expiries=self.order.expiries + of_store),
+            replace(self.order, expiries=self.order.expiries + store_expiries),
             connect=None if bao is None else lambda: connect(bao),
-            open_store=lambda: store_of_location(probed, environment),
+            open_store=lambda: store_of_location(location, environment),
             context=context._replace(identities=self.identities),
             trusted=self.trusted,
             open_copies=None if copies is None else lambda: store_of_location(copies, environment),
             try_isolation=_try_isolation if self.drills else None,
-            drill_identities=partial(identities_in, [self.drill_identities])
-            if self.drill_identities
-            else None,
+            drill_identities=load_drill_identities,
         )
 
 
@@ -96,7 +98,7 @@ def prepare_check(
     expiries = () if run is None else expiry_of_signing_key(run, signing_key)
     target = location.target
     sse = target.s3.sse if target.s3 else None
-    order = CheckOrder(
+    request = CheckOrder(
         namespace=namespace,
         name=name,
         expected=StoreExpectations(
@@ -115,14 +117,14 @@ def prepare_check(
         recipients=target.recipients,
     )
     if run is None:
-        return PreparedCheck(order, location, bao)
+        return PreparedCheck(request, location, bao)
     return PreparedCheck(
-        order, location, bao, run.copies, bool(run.drills), trusted, drill_identities=run.identity_folder
+        request, location, bao, run.copies, bool(run.drills), trusted, drill_identities=run.identity_folder
     )
 
 
 class Checked(NamedTuple):
-    """The lines of a check. After a signal or its deadline: those until then, and the error."""
+    """The report of a check. After a signal or the deadline: the partial report, and the error."""
 
     report: CheckReport
     error: InterruptedRunError | None = None
@@ -145,7 +147,7 @@ def execute(_order: PreparedCheck, flow: CheckFlow, _context: RunContext) -> Che
 
 
 def result_of(done: Checked, started: datetime, finished: datetime) -> Result:
-    """The result for a manager."""
+    """Build the result for a manager."""
     if done.error is not None:
         return failed(done.error, started=started, finished=finished)
     return result_of_report(done.report, started=started, finished=finished)
@@ -158,7 +160,7 @@ def _try_isolation() -> None:
 
 
 def _for_probes(location: BackupLocation) -> BackupLocation:
-    """The place with short timeouts and without an object lock, so that probes can be deleted."""
+    """Return the location with short timeouts, and without object lock so that probes can be deleted."""
     target = location.target
     probed = replace(
         target,

@@ -64,13 +64,13 @@ class CopyOrder:
     selected: SelectedBackups
     second: OpenTarget
     selection: Selection
-    #: None: the second target has no rules that are known here.
+    #: The destination's rules. None if they are not known here.
     rules: SecondaryRules | None = None
-    #: What the target of `selected` is.
+    #: The role of the main source, which is the target of `selected`.
     role: Role = Role.PRIMARY
-    #: By name, further fallback targets whose own backups are copied, too.
+    #: Further fallback targets, by name, whose own backups are copied too.
     fallbacks: Mapping[str, BackupLocation] = field(default_factory=dict)
-    #: It may hold their credentials. None: that of the process.
+    #: The environment, which may hold the fallbacks' credentials. None: that of the process.
     environment: Mapping[str, str] | None = None
     #: How to repeat the request with a private key.
     identity_hint: str = "give the private key of a recipient"
@@ -79,7 +79,7 @@ class CopyOrder:
 
     @property
     def repairs_primary(self) -> bool:
-        """Whether a person copies from a secondary target into the primary one."""
+        """Whether this is a manual copy from a secondary target into the primary one."""
         return self.role is Role.SECONDARY and self.rules is not None and self.rules.name == PRIMARY
 
     @property
@@ -90,12 +90,12 @@ class CopyOrder:
 
     @property
     def into_primary(self) -> bool:
-        """Whether the first target is the destination, too. Then only the fallbacks are sources."""
+        """Whether the selected primary target is also the destination, leaving the fallbacks as sources."""
         return self.role is Role.PRIMARY and self.rules is not None and self.rules.name == PRIMARY
 
 
 class Source(NamedTuple):
-    """A target that answered, with its backups, newest first."""
+    """A reachable source target, with its backups, newest first."""
 
     selected: SelectedBackups
     role: Role
@@ -104,13 +104,13 @@ class Source(NamedTuple):
 
 @dataclass(frozen=True)
 class CopyPlan:
-    """The sources, and the backups of the second target."""
+    """The sources, and the backups that the destination already has."""
 
     sources: Sequence[Source]
     copies: Sequence[StoredBackup]
-    #: If the second target is a fallback: the route of its own backups into the primary target.
+    #: If the destination is a fallback: the route of its own backups into the primary target.
     handover: Route | None
-    #: Why the first target is no source, although fallbacks are.
+    #: The error of a source that could not be listed. The remaining fallbacks are still copied.
     error: BaoBackupError | None
     warnings: tuple[str, ...]
 
@@ -134,18 +134,18 @@ class Copied:
     warnings: tuple[str, ...]
     #: How many good backups have no copy because they are older than the selection.
     too_old: int = 0
-    #: The locations that it was compared with.
+    #: The locations of the sources.
     sources: tuple[str, ...] = ()
     holds: Holds = field(default_factory=Holds)
     #: Whether the first route led the other way, into the primary target.
     handover: bool = False
-    #: How many backups in the second target are recorded as damaged, or lost. None: unknown.
+    #: How many backups in the destination are recorded as damaged, or lost. None: unknown.
     damaged: int | None = None
     holdings: Holdings | None = None
 
     @property
     def verdicts(self) -> list[VerifiedBackup]:
-        """Those of all routes."""
+        """The verdicts of all routes."""
         return [verified for route in self.routes for verified in route.verdicts]
 
 
@@ -161,46 +161,49 @@ def open_second(settings: RunSettings | None, environment: Mapping[str, str] | N
 
 
 def open_one_of_several(location: BackupLocation, environment: Mapping[str, str] | None) -> OpenTarget:
-    """Open a target that is given up soon if it is silent: other targets wait for their turn."""
+    """Open a target that times out early if it does not respond, because other targets are waiting."""
     store = open_impatiently(partial(store_of_location, location, environment), location.target)
     return OpenTarget(store, location.target, location.credentials)
 
 
 def check_same_keys(selected: SelectedBackups, url: str) -> None:
-    """Raise ConfigurationError if the second target's URL has another prefix than the first."""
-    first = selected.target.path_prefix
+    """Raise ConfigurationError if the destination URL has a different path prefix from the source."""
+    source_prefix = selected.target.path_prefix
     prefix = parse_target_url(url).path_prefix.strip("/")
-    if prefix not in ("", first):
-        why = f"a copy keeps its key, which begins with {first or selected.namespace}/"
+    if prefix not in ("", source_prefix):
+        why = f"a copy keeps its key, which begins with {source_prefix or selected.namespace}/"
         hint = f"remove {prefix} from --into; to move backups under {prefix}, copy their folders with rclone"
         raise ConfigurationError(f"copy to {url}", why, hint=hint)
 
 
 def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
-    """List all targets. Raises ConfigurationError if the first and the second one are the same."""
-    selected, second = order.selected, order.second
-    same_folder = not second.target.provider.facts.remote and second.store.location == selected.store.location
+    """List all targets. Raises ConfigurationError if source and destination are the same."""
+    selected = order.selected
+    destination = order.second
+    same_folder = (
+        not destination.target.provider.facts.remote and destination.store.location == selected.store.location
+    )
     if (same_folder or order.into_primary) and not (order.into_primary and order.fallbacks):
-        raise _same_place(second)
-    with second.announcing_listing(context.reporter):
-        copies = list_backups(second, selected.prefix)
-    fallbacks, silent = _list_fallbacks(order, context)
+        raise _same_place(destination)
+    with destination.announcing_listing(context.reporter):
+        copies = list_backups(destination, selected.prefix)
+    fallbacks, fallback_errors = _list_fallbacks(order, context)
     if order.into_primary:
-        return CopyPlan(fallbacks, copies, None, next(iter(silent.values()), None), ())
+        return CopyPlan(fallbacks, copies, None, next(iter(fallback_errors.values()), None), ())
     warnings = tuple(
         f"the fallback target {name} is unavailable, so backups only it has were not copied: {error.why}"
-        for name, error in silent.items()
+        for name, error in fallback_errors.items()
     )
     try:
-        first = _list_first(order, copies, context)
+        main_source = _list_first(order, copies, context)
     except StorageError as error:
         if not fallbacks:
             raise
         return CopyPlan(fallbacks, copies, None, error, warnings)
-    sources = (first, *fallbacks)
+    sources = (main_source, *fallbacks)
     route = _route(
-        first,
-        second,
+        main_source,
+        destination,
         copies,
         order.selection,
         None,
@@ -210,28 +213,35 @@ def plan(order: CopyOrder, context: RunContext) -> CopyPlan:
     if route.decrypted and order.role is Role.SECONDARY and not selected.identities:
         count = count_in_words(len(route.decrypted), "backup")
         why = f"that target is not encrypted, so {count} must be decrypted first; nothing was copied"
-        raise IdentityError(f"copy to {second.location}", why, hint=order.identity_hint)
+        raise IdentityError(f"copy to {destination.location}", why, hint=order.identity_hint)
     warnings += tuple(_describe_surprises(order, sources, route))
-    return CopyPlan(sources, copies, _handover(order, first, copies, context.clock.now()), None, warnings)
+    return CopyPlan(
+        sources, copies, _handover(order, main_source, copies, context.clock.now()), None, warnings
+    )
 
 
 def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
-    """Copy what the second target lacks, and apply its retention."""
-    second, prefix, rules = order.second, order.selected.prefix, order.rules
+    """Copy the backups that are missing from the destination, and apply its retention."""
+    destination = order.second
+    prefix = order.selected.prefix
+    rules = order.rules
     outcomes: list[RouteOutcome] = []
     if planned.handover is not None:
         outcomes.append(copy_along(planned.handover, order.percent, context, routine=order.routine))
-    # Its retention must not delete what the primary target still waits for.
-    handed_over = not any(v.exit_code == StorageError.exit_code for done in outcomes for v in done.verdicts)
-    copies, since = planned.copies, order.selection.since
+    # The destination's retention must not delete backups that have not reached the primary target yet.
+    handed_over = not any(
+        verdict.exit_code == StorageError.exit_code for outcome in outcomes for verdict in outcome.verdicts
+    )
+    copies = planned.copies
+    since = order.selection.since
     too_old: list[StoredBackup] = []
     for source in planned.sources:
-        if any(done.error for done in outcomes):
+        if any(outcome.error for outcome in outcomes):
             break
         policy = rules.policy if rules else None
         route = _route(
             source,
-            second,
+            destination,
             copies,
             order.selection,
             policy,
@@ -239,39 +249,40 @@ def execute(order: CopyOrder, planned: CopyPlan, context: RunContext) -> Copied:
             repairs_primary=order.repairs_primary,
         )
         outcomes.append(copy_along(route, order.percent, context, routine=order.routine))
-        too_old += (b for b in missing_copies(route.backups, copies) if since is not None and b.taken < since)
+        uncopied = missing_copies(route.backups, copies)
+        too_old += (backup for backup in uncopied if since is not None and backup.taken < since)
         if not outcomes[-1].error and (route.missing or any(copy.marked for copy in copies)):
-            copies = list_backups(second, prefix)
-    error = next((done.error for done in outcomes if done.error), planned.error)
+            copies = list_backups(destination, prefix)
+    error = next((outcome.error for outcome in outcomes if outcome.error), planned.error)
     if error is None and handed_over and rules and rules.prunes:
-        newest = next(
+        newest_key = next(
             (backup.key for source in planned.sources for backup in newest_good(source.backups)), ""
         )
-        error = _prune(order, rules, copies, newest, context)
-    warnings = [*planned.warnings, *(warning for done in outcomes for warning in done.warnings)]
-    warnings += _describe_gap(second, too_old, planned.copies)
+        error = _prune(order, rules, copies, newest_key, context)
+    warnings = [*planned.warnings, *(warning for outcome in outcomes for warning in outcome.warnings)]
+    warnings += _describe_gap(destination, too_old, planned.copies)
     return Copied(
-        second.location,
-        outcomes,
-        error,
-        (*dict.fromkeys(warnings), *_describe_own_holds(second, copies, planned.sources)),
-        len({plain_key(backup.key) for backup in too_old}),
-        tuple(source.selected.target.location for source in planned.sources),
-        _holds_in(second, copies),
-        planned.handover is not None,
-        None if error else count_damaged(copies),
-        holdings_of(second.store.location, prefix, copies, was_empty=not planned.copies),
+        location=destination.location,
+        routes=outcomes,
+        error=error,
+        warnings=(*dict.fromkeys(warnings), *_describe_own_holds(destination, copies, planned.sources)),
+        too_old=len({plain_key(backup.key) for backup in too_old}),
+        sources=tuple(source.selected.target.location for source in planned.sources),
+        holds=_holds_in(destination, copies),
+        handover=planned.handover is not None,
+        damaged=None if error else count_damaged(copies),
+        holdings=holdings_of(destination.store.location, prefix, copies, was_empty=not planned.copies),
     )
 
 
 def not_due(order: CopyOrder, planned: CopyPlan) -> Copied:
-    """The outcome of a copy that waits for its schedule. The holds in its target are still news."""
+    """Return the outcome of a copy that is not due yet. It still reports the destination's holds."""
     warnings = tuple(_describe_own_holds(order.second, planned.copies, planned.sources))
     return Copied(order.second.location, (), None, warnings, holds=_holds_in(order.second, planned.copies))
 
 
 def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
-    """The marks among a target's backups."""
+    """Describe the `shrunk` and `forked` marks among a target's backups."""
     shrunk = next((backup.key for backup in backups if backup.shrunk), "")
     return Holds(
         shrunk.rpartition("/")[2], describe_fork(target.store, backups), describe_loss(target.store, backups)
@@ -279,7 +290,7 @@ def _holds_in(target: OpenTarget, backups: Sequence[StoredBackup]) -> Holds:
 
 
 def result_of(done: Copied, started: datetime, finished: datetime) -> Result:
-    """The result for a manager: why the copy ended early, the first backup that failed, or the amount."""
+    """Build the result for a manager: the run's error, the first failed backup, or the amount copied."""
     if done.error is not None:
         result = failed(done.error, started=started, finished=finished, warnings=done.warnings)
     else:
@@ -320,7 +331,10 @@ def _describe_success(done: Copied) -> str:
 
 
 def _list_first(order: CopyOrder, copies: Sequence[StoredBackup], context: RunContext) -> Source:
-    """The first target's backups. Raises StorageError, also if only the second target has any."""
+    """List the backups of the main source.
+
+    Raises StorageError if that fails, or if the source is empty although its mirror has good backups.
+    """
     selected = order.selected
     backups = selected.backups(context.reporter)
     if is_same_place(selected.store, order.second.store, backups, copies):
@@ -336,24 +350,25 @@ def _list_first(order: CopyOrder, copies: Sequence[StoredBackup], context: RunCo
 
 
 def _list_fallbacks(order: CopyOrder, context: RunContext) -> tuple[list[Source], dict[str, BaoBackupError]]:
-    """The fallback targets that answer, and why the others do not."""
-    answered, silent = [], dict[str, BaoBackupError]()
+    """List the fallback targets. Return the reachable ones, and the errors of the others by name."""
+    sources = []
+    errors: dict[str, BaoBackupError] = {}
     for name, location in order.fallbacks.items():
         try:
             selected = _at(order.selected, open_one_of_several(location, order.environment))
-            answered.append(Source(selected, Role.FALLBACK, selected.backups(context.reporter)))
+            sources.append(Source(selected, Role.FALLBACK, selected.backups(context.reporter)))
         except (StorageError, ConfigurationError) as error:
-            silent[name] = error
-    return answered, silent
+            errors[name] = error
+    return sources, errors
 
 
 def _only_follows(order: CopyOrder) -> bool:
-    """Whether the second target has no backups of its own, and the first one should have had them all."""
+    """Whether the destination takes no backups of its own, so the source should have had them all."""
     return order.role is not Role.FALLBACK and not (order.rules and order.rules.fallback)
 
 
 def _handover(order: CopyOrder, first: Source, copies: Sequence[StoredBackup], now: datetime) -> Route | None:
-    """The route of a fallback's own backups into the primary target. None if that lacks none."""
+    """Plan the copy of a fallback's own backups into the primary target. None if none are missing."""
     rules = order.rules
     if order.role is not Role.PRIMARY or rules is None or not rules.fallback:
         return None
@@ -373,6 +388,7 @@ def _route(
     *,
     repairs_primary: bool = False,
 ) -> Route:
+    """Decide which backups to copy from one source to the destination."""
     signed = bool(source.selected.trusted)
     if source.role is Role.FALLBACK:
         backups = offered_by_fallback(source.backups, copies, signed=signed)
@@ -384,7 +400,7 @@ def _route(
 
 
 def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
-    """The same cluster in another target."""
+    """Select the same cluster's backups in another target."""
     return SelectedBackups(
         target,
         selected.namespace,
@@ -397,34 +413,53 @@ def _at(selected: SelectedBackups, target: OpenTarget) -> SelectedBackups:
 def _prune(
     order: CopyOrder, rules: SecondaryRules, copies: Sequence[StoredBackup], newest: str, context: RunContext
 ) -> BaoBackupError | None:
-    """Apply the second target's retention, by what that target alone holds. Returns why that failed.
+    """Apply the destination's retention, considering only its own backups. Return the error, if any.
 
-    The copy of the backup `newest` stays, whatever the store's times say.
+    The copy of `newest_key` is always kept, regardless of the store's timestamps.
     """
-    there = replace(_at(order.selected, order.second), listed=tuple(copies))
-    pruning = prune.PruneOrder(there, rules.policy)
+    in_destination = replace(_at(order.selected, order.second), listed=tuple(copies))
+    prune_request = prune.PruneOrder(in_destination, rules.policy)
     try:
-        justified = prune.plan(pruning, context)
-        done = prune.execute(pruning, justified._replace(plan=sparing(justified.plan, newest)), context)
+        justified = prune.plan(prune_request, context)
+        pruned = prune.execute(
+            prune_request, justified._replace(plan=sparing(justified.plan, newest)), context
+        )
     except BaoBackupError as error:
         return error
-    if done.outcome.dropped_count:
-        context.reporter.report(f"retention in the target {rules.name}: {done.summary}")
-    return done.error
+    if pruned.outcome.dropped_count:
+        context.reporter.report(f"retention in the target {rules.name}: {pruned.summary}")
+    return pruned.error
 
 
 def _describe_surprises(order: CopyOrder, sources: Sequence[Source], route: Route) -> Iterator[str]:
-    """`route` is that of the first source."""
-    first, *fallbacks = sources
-    copies, decrypted = route.copies, route.decrypted
+    """Warn if the destination has a newer backup than the source, or if its encryption stops.
+
+    `route` is the route from the main source.
+    """
+    main_source, *fallbacks = sources
+    copies = route.copies
+    decrypted = route.decrypted
     if _only_follows(order):
-        of_fallbacks = {
-            plain_key(b.key) for source in fallbacks for b in source.backups if b.taken_by_fallback
+        fallback_keys = {
+            plain_key(backup.key)
+            for source in fallbacks
+            for backup in source.backups
+            if backup.taken_by_fallback
         }
-        of_first = [copy for copy in copies if not copy.relayed and plain_key(copy.key) not in of_fallbacks]
-        yield from _describe_newer_copy(first.selected, order.second, first.backups, of_first)
-    arriving = () if order.second.target.recipients else [b for b in route.missing if b.key not in decrypted]
-    if arriving and encryption_stopped(sorted((*arriving, *copies), key=age_order, reverse=True)):
+        direct_copies = [
+            copy for copy in copies if not copy.relayed and plain_key(copy.key) not in fallback_keys
+        ]
+        yield from _describe_newer_copy(
+            main_source.selected, order.second, main_source.backups, direct_copies
+        )
+    new_plain_copies = (
+        ()
+        if order.second.target.recipients
+        else [backup for backup in route.missing if backup.key not in decrypted]
+    )
+    if new_plain_copies and encryption_stopped(
+        sorted((*new_plain_copies, *copies), key=age_order, reverse=True)
+    ):
         yield f"in {order.second.location}, {ENCRYPTION_STOPPED}"
 
 
@@ -434,16 +469,19 @@ def _describe_newer_copy(
     backups: Sequence[StoredBackup],
     copies: Sequence[StoredBackup],
 ) -> Iterator[str]:
-    """Why the second target has a newer backup than the first: retention never deletes the newest.
+    """Warn if the destination has a newer backup than the source.
 
-    It is of another cluster of this name, or somebody deleted it.
+    Retention never deletes the newest backup, so it either belongs to another cluster of the same name, or
+    somebody deleted it from the source.
     """
-    keys = {plain_key(backup.key) for backup in backups}
-    own = next((copy for copy in copies if copy.good and plain_key(copy.key) in keys), None)
+    source_keys = {plain_key(backup.key) for backup in backups}
+    shared_copy = next((copy for copy in copies if copy.good and plain_key(copy.key) in source_keys), None)
     for newest in newest_good(copies):
-        if own is not None and newest.taken > backups[0].taken:
-            gone = f"{newest.key} is missing from {selected.store.location}, and retention did not delete it"
-            yield describe_sharing(second.store, (newest, own)) or gone
+        if shared_copy is not None and newest.taken > backups[0].taken:
+            deleted_message = (
+                f"{newest.key} is missing from {selected.store.location}, and retention did not delete it"
+            )
+            yield describe_sharing(second.store, (newest, shared_copy)) or deleted_message
 
 
 def _describe_gap(
@@ -451,9 +489,8 @@ def _describe_gap(
 ) -> Iterator[str]:
     """Warn of backups that became too old while no copy ran. Older ones were pruned, or never wanted."""
     newest = next((copy.taken for copy in copies if copy.good), None)
-    if skipped := {
-        plain_key(backup.key) for backup in too_old if newest is not None and backup.taken > newest
-    }:
+    skipped = {plain_key(backup.key) for backup in too_old if newest is not None and backup.taken > newest}
+    if skipped:
         count = count_in_words(len(skipped), "backup")
         yield f"{second.location} has a gap: maxAge or --since excludes {count} taken after its last copy"
 
@@ -461,13 +498,17 @@ def _describe_gap(
 def _describe_own_holds(
     second: OpenTarget, copies: Sequence[StoredBackup], sources: Sequence[Source]
 ) -> Iterator[str]:
-    """Warn of the newest mark that only the second target has: no backup run reports that one."""
-    known = {plain_key(backup.key) for source in sources for backup in source.backups if backup.marked}
-    own = next((copy for copy in copies if copy.marked and plain_key(copy.key) not in known), None)
-    if own is not None:
-        what = describe_fork(second.store, [own]) or describe_loss(second.store, [own])
-        command = f"bao-backup accept {short_name(own.key)}"
-        yield f"in {second.location}, {what}; retention there is on hold until you run {command}"
+    """Warn of the newest mark that only the destination has, since no backup run reports it."""
+    marked_in_sources = {
+        plain_key(backup.key) for source in sources for backup in source.backups if backup.marked
+    }
+    marked_copy = next(
+        (copy for copy in copies if copy.marked and plain_key(copy.key) not in marked_in_sources), None
+    )
+    if marked_copy is not None:
+        description = describe_fork(second.store, [marked_copy]) or describe_loss(second.store, [marked_copy])
+        command = f"bao-backup accept {short_name(marked_copy.key)}"
+        yield f"in {second.location}, {description}; retention there is on hold until you run {command}"
 
 
 def _same_place(second: OpenTarget) -> ConfigurationError:

@@ -47,7 +47,7 @@ class DrillOrder:
     #: None: the server stays sealed.
     keys: KeySource | None = None
     canaries: tuple[Canary, ...] = ()
-    #: Hides its progress while people are asked for keys.
+    #: Hides its progress while the user is prompted for keys.
     terminal: ScopedReporter = field(default_factory=LogReporter)
 
 
@@ -60,13 +60,13 @@ def plan(order: DrillOrder, context: RunContext) -> SnapshotSource:
 
 
 def execute(order: DrillOrder, source: SnapshotSource, _context: RunContext) -> DrillResult:
-    """Do the drill. Only a pass and a DrillFailedError are verdicts, and only these are recorded."""
+    """Run the drill. Only a pass and a DrillFailedError are verdicts, and only these are recorded."""
     stack = ExitStack()
     with temporary_files():
         scratch = stack.enter_context(tempfile.TemporaryFile(prefix="bao-backup-drill-"))  # noqa: SIM115
     drill = Drill(source, partial(open_drill_server, order.server_binary), scratch)
     try:
-        done = _carry_out(order, source, drill)
+        result = _carry_out(order, source, drill)
     except DrillFailedError as error:
         for warning in _attest(order, source, drill, error):
             source.context.reporter.report(f"warning: {warning}")
@@ -74,12 +74,12 @@ def execute(order: DrillOrder, source: SnapshotSource, _context: RunContext) -> 
     finally:
         with suppress(OSError):  # on a full disk, closing repeats the error of the last write
             stack.close()
-    warnings = (*done.warnings, *_attest(order, source, drill, done), *drill.clear_damage())
-    return replace(done, warnings=warnings)
+    warnings = (*result.warnings, *_attest(order, source, drill, result), *drill.clear_damage())
+    return replace(result, warnings=warnings)
 
 
 def result_of(done: DrillResult, started: datetime, finished: datetime) -> Result:
-    """The result for a manager."""
+    """Build the result for a manager."""
     server = f"{done.product} {done.server_version}"
     return Result(
         outcome=Outcome.SUCCEEDED,
@@ -93,7 +93,7 @@ def result_of(done: DrillResult, started: datetime, finished: datetime) -> Resul
         finished=finished,
         server_version=done.server_version,
         recovery_seconds=done.recovery_seconds,
-        warnings=(*done.warnings, *(f"not checked: {each}" for each in done.not_checked)),
+        warnings=(*done.warnings, *(f"not checked: {subject}" for subject in done.not_checked)),
     )
 
 
@@ -104,20 +104,22 @@ def _carry_out(order: DrillOrder, source: SnapshotSource, drill: Drill) -> Drill
     (unsealed,) = order.keys.unseal_all(
         [source], source.context.cancellation, order.terminal, warnings.append
     )
-    done = drill.with_keys(DrillKeys(unsealed, new_seal), order.canaries)
-    return replace(done, warnings=(*warnings, *done.warnings))
+    result = drill.with_keys(DrillKeys(unsealed, new_seal), order.canaries)
+    return replace(result, warnings=(*warnings, *result.warnings))
 
 
 def new_seal() -> ShamirSeal:
-    """A seal with one new key."""
-    one = ShareScheme(shares=1, threshold=1)
-    return ShamirSeal(one, secrets.token_bytes(one.random_size), load_aes_gcm())
+    """Generate a Shamir seal with a single random key."""
+    scheme = ShareScheme(shares=1, threshold=1)
+    return ShamirSeal(scheme, secrets.token_bytes(scheme.random_size), load_aes_gcm())
 
 
 def _attest(
     order: DrillOrder, source: SnapshotSource, drill: Drill, outcome: DrillResult | DrillFailedError
 ) -> list[str]:
+    """Record the drill's outcome next to a stored backup, and return any warnings."""
     if order.selected is None or drill.contents is None:
         return []
-    key, statement = source.stored.key, drill.statement(outcome)
-    return attest_beside(order.selected, key, AttestationKind.DRILLED, drill.contents.sha256, statement)
+    key = source.stored.key
+    predicate = drill.statement(outcome)
+    return attest_beside(order.selected, key, AttestationKind.DRILLED, drill.contents.sha256, predicate)

@@ -25,7 +25,7 @@ class PruneOrder:
     """Which backups to prune, and by which rules."""
 
     selected: SelectedBackups
-    #: None: there is none, which is an error.
+    #: None if the cluster has no retention policy, which is an error.
     rules: RetentionPolicy | None
     #: Whose backups to prune, if clusters share the folder. Empty: the newest backup's cluster.
     cluster_id: str = ""
@@ -53,13 +53,14 @@ class Pruned:
 
     @property
     def summary(self) -> str:
-        """The counts, for people."""
+        """The counts as text: "3 kept, 2 dropped"."""
         return f"{self.outcome.kept} kept, {self.outcome.dropped_count} dropped"
 
 
 def plan(order: PruneOrder, context: RunContext) -> JustifiedPlan:
-    """Decide about each backup, and read the receipts that justify the deletions."""
-    selected, policy = order.selected, order.policy
+    """Decide which backups to keep, and read the receipts that justify the deletions."""
+    selected = order.selected
+    policy = order.policy
     return justified_plan(
         selected.store,
         selected.backups(context.reporter),
@@ -73,7 +74,9 @@ def plan(order: PruneOrder, context: RunContext) -> JustifiedPlan:
 
 def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) -> Pruned:
     """Delete what the plan drops, unless the store's clock and this machine's disagree."""
-    store, prefix, planned = order.selected.store, order.selected.prefix, justified.plan
+    store = order.selected.store
+    prefix = order.selected.prefix
+    planned = justified.plan
     if planned.dropped:
         required = depends_on_time(planned, order.policy)
         check_store_clock(store, prefix, context.clock, secrets.randbits(32), required=required)
@@ -91,19 +94,19 @@ def execute(order: PruneOrder, justified: JustifiedPlan, context: RunContext) ->
     )
     if not errors:
         return Pruned(planned, outcome, None)
-    first = errors[0]
-    error = type(first)(
+    first_error = errors[0]
+    error = type(first_error)(
         f"prune {store.location}/{prefix}",
         f"{len(errors)} not deleted, starting with {outcome.failed[0]}",
-        hint=f"{first.hint}; the next run will retry",
-        details=first.details,
+        hint=f"{first_error.hint}; the next run will retry",
+        details=first_error.details,
     )
-    error.__cause__ = first
+    error.__cause__ = first_error
     return Pruned(planned, outcome, error)
 
 
 def result_of(done: Pruned, started: datetime, finished: datetime) -> Result:
-    """The result for a manager. That of a failure names what was deleted, too."""
+    """Build the result for a manager. It lists the deleted backups even after a failure."""
     if done.error is not None:
         return replace(failed(done.error, started=started, finished=finished), retention=done.outcome)
     return Result(

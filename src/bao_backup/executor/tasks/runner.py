@@ -1,4 +1,4 @@
-"""Runs any task as a process: with a deadline, and with a result after a signal at any moment."""
+"""Runs any task as a process, with a deadline. A result is written even if a signal interrupts it."""
 
 from __future__ import annotations
 
@@ -21,32 +21,32 @@ from bao_backup.ports import Reporter
 from bao_backup.terminal.warnings import WARNING
 from bao_backup.wiring import stopped_by_signals
 
-Order = TypeVar("Order")
-Plan = TypeVar("Plan")
-Done = TypeVar("Done")
+RequestT = TypeVar("RequestT")
+PlanT = TypeVar("PlanT")
+OutcomeT = TypeVar("OutcomeT")
 
 
 @dataclass(frozen=True)
-class TaskKind(Generic[Order, Plan, Done]):
-    """One row of the table of tasks."""
+class TaskKind(Generic[RequestT, PlanT, OutcomeT]):
+    """The definition of a task: how to plan it, execute it and build its result."""
 
     #: The action, for error messages.
     doing: str
-    #: Decides what to do. It changes nothing, so a signal abandons it at once.
-    plan: Callable[[Order, RunContext], Plan]
-    execute: Callable[[Order, Plan, RunContext], Done]
-    #: The result for a manager, with the times of the start and the end.
-    result_of: Callable[[Done, datetime, datetime], Result]
+    #: Decides what to do. It changes nothing, so a signal abandons it immediately.
+    plan: Callable[[RequestT, RunContext], PlanT]
+    execute: Callable[[RequestT, PlanT, RunContext], OutcomeT]
+    #: Builds the result for a manager from the outcome, the start time and the end time.
+    result_of: Callable[[OutcomeT, datetime, datetime], Result]
     #: Seconds after a signal or the deadline until `execute` is abandoned.
     grace: float = GRACE
 
-    def run(self, order: Order, context: RunContext) -> Done:
-        """Plan and execute the task in this thread. Signals are the caller's. Warnings go to the reporter."""
+    def run(self, order: RequestT, context: RunContext) -> OutcomeT:
+        """Plan and execute the task in this thread, and report its warnings. The caller handles signals."""
         started = context.clock.now()
-        done = self.execute(order, self.plan(order, context), context)
-        for warning in self.result_of(done, started, context.clock.now()).warnings:
+        outcome = self.execute(order, self.plan(order, context), context)
+        for warning in self.result_of(outcome, started, context.clock.now()).warnings:
             context.reporter.report(WARNING + warning)
-        return done
+        return outcome
 
 
 class _Limit(NamedTuple):
@@ -55,34 +55,34 @@ class _Limit(NamedTuple):
 
 
 @dataclass(frozen=True)
-class _Ended(Generic[Done]):
+class _Ended(Generic[OutcomeT]):
     result: Result
-    done: Done | BaoBackupError
+    done: OutcomeT | BaoBackupError
 
     def _replace(self, *, result: Result | None = None) -> Self:
         return replace(self, result=result or self.result)
 
 
 def run_task(
-    kind: TaskKind[Order, Plan, Done],
-    load: Callable[[], Order],
+    kind: TaskKind[RequestT, PlanT, OutcomeT],
+    load: Callable[[], RequestT],
     *,
     seconds: Callable[[], float | None],
     result_file: Path | None,
     reporter: Reporter,
-    on_plan: Callable[[Plan], None] | None = None,
+    on_plan: Callable[[PlanT], None] | None = None,
     pause: Callable[[], float] = lambda: DEFAULT_DEADLINE,
-) -> tuple[Done, Result]:
+) -> tuple[OutcomeT, Result]:
     """Run the task as the last work of this process, and write its result.
 
     Args:
         kind: the task.
-        load: reads the order, and changes nothing. Its errors are failures of the run.
-        seconds: reads the time limit; None: no limit. Its errors are failures of the run, too.
+        load: reads the request, and changes nothing. Its errors are failures of the run.
+        read_timeout: returns the time limit; None: no limit. Its errors are failures of the run, too.
         result_file: where to write the result; None: nowhere.
         reporter: receives the progress.
         on_plan: receives the plan before it is executed.
-        pause: reads how many seconds the task may make no progress.
+        read_stall_timeout: returns how many seconds the task may go without progress.
 
     Raises the error that ended the task without an outcome, after its result is written.
     """
@@ -90,18 +90,18 @@ def run_task(
     clock = SystemClock()
     started = clock.now()
 
-    def run(limit: _Limit, context: RunContext) -> _Ended[Done]:
-        context.cancellation.limit_pauses(limit.pause_seconds)
-        order, plan = _plan(kind, load, context)
+    def run(timeouts: _Limit, context: RunContext) -> _Ended[OutcomeT]:
+        context.cancellation.limit_pauses(timeouts.pause_seconds)
+        request, plan = _plan(kind, load, context)
         if on_plan is not None:
             on_plan(plan)
-        done = context.cancellation.wait_for(lambda: kind.execute(order, plan, context), kind.grace)
-        return _Ended(kind.result_of(done, started, clock.now()), done)
+        outcome = context.cancellation.wait_for(lambda: kind.execute(request, plan, context), kind.grace)
+        return _Ended(kind.result_of(outcome, started, clock.now()), outcome)
 
-    def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _Ended[Done]:
+    def fail(error: BaoBackupError, began: datetime, finished: datetime) -> _Ended[OutcomeT]:
         return _Ended(failed(error, started=began, finished=finished), error)
 
-    ended = run_framed(
+    finished_task = run_framed(
         lambda: _Limit(seconds(), pause()),
         run,
         fail,
@@ -112,25 +112,29 @@ def run_task(
         reporter=reporter,
         deadline_setting="--timeout (for a scheduled drill, its deadlineSeconds)",
     )
-    if isinstance(ended.done, BaoBackupError):
-        raise ended.done
-    return ended.done, ended.result
+    if isinstance(finished_task.done, BaoBackupError):
+        raise finished_task.done
+    return finished_task.done, finished_task.result
 
 
 def plan_task(
-    kind: TaskKind[Order, Plan, Done], load: Callable[[], Order], result_file: Path | None, reporter: Reporter
-) -> Plan:
-    """The plan of a dry run. Only a failure leaves a result: nobody must take the task for done."""
+    kind: TaskKind[RequestT, PlanT, OutcomeT],
+    load: Callable[[], RequestT],
+    result_file: Path | None,
+    reporter: Reporter,
+) -> PlanT:
+    """Return the plan for a dry run. Only a failure writes a result, so that the task never looks done."""
     clock = SystemClock()
-    with stopped_by_signals() as stop, failure_left_in(result_file, clock.now()):
-        return _plan(kind, load, RunContext(clock, stop, reporter))[1]
+    with stopped_by_signals() as cancellation, failure_left_in(result_file, clock.now()):
+        _, plan = _plan(kind, load, RunContext(clock, cancellation, reporter))
+        return plan
 
 
 def _plan(
-    kind: TaskKind[Order, Plan, Done], load: Callable[[], Order], context: RunContext
-) -> tuple[Order, Plan]:
-    def work() -> tuple[Order, Plan]:
-        order = load()
-        return order, kind.plan(order, context)
+    kind: TaskKind[RequestT, PlanT, OutcomeT], load: Callable[[], RequestT], context: RunContext
+) -> tuple[RequestT, PlanT]:
+    def work() -> tuple[RequestT, PlanT]:
+        request = load()
+        return request, kind.plan(request, context)
 
     return context.cancellation.wait_for(work, reads_only=True)

@@ -1,4 +1,4 @@
-"""The task `scrub`: reads stored backups again in turn, within a budget."""
+"""The task `scrub`: re-verifies stored backups in rotation, within a budget."""
 
 from __future__ import annotations
 
@@ -21,21 +21,27 @@ from bao_backup.flows.verify.verify import VerifyFlow, VerifyVerdict
 
 @dataclass(frozen=True)
 class ScrubOrder:
-    """Which backups to scrub, how often, and how much at once."""
+    """Which backups to scrub, how often, and how much per run."""
 
     selected: SelectedBackups
     policy: ScrubPolicy
 
 
 def plan(order: ScrubOrder, context: RunContext) -> ScrubPlan:
-    """Choose the backups that were unread for the longest time."""
-    selected, now = order.selected, context.clock.now()
+    """Choose the backups that were verified least recently."""
+    selected = order.selected
+    now = context.clock.now()
     backups = selected.backups(context.reporter)
-    known = trusted_readings(selected.store, backups, selected.trusted, now)
-    last = last_verification(selected.store, backups, selected.trusted, now)
+    verifications = trusted_readings(selected.store, backups, selected.trusted, now)
+    last_verified = last_verification(selected.store, backups, selected.trusted, now)
     goal = selected.settings.reading_goal if selected.settings else None
-    needed = goal is not None and goal.needs_reading(last, now, _scrub_after_next(goal, now))
-    return replace(plan_scrub(backups, order.policy, now, known, at_least_one=needed), last_verified=last)
+    must_verify_one = goal is not None and goal.needs_reading(
+        last_verified, now, _scrub_after_next(goal, now)
+    )
+    return replace(
+        plan_scrub(backups, order.policy, now, verifications, at_least_one=must_verify_one),
+        last_verified=last_verified,
+    )
 
 
 def _scrub_after_next(goal: ReadingGoal, now: datetime) -> datetime | None:
@@ -59,12 +65,12 @@ def execute(order: ScrubOrder, planned: ScrubPlan, context: RunContext) -> Scrub
     outcome = scrub(flow, planned)
     recorded = count_recorded_damage(selected, (*outcome.backups, *outcome.damaged))
     outcome = replace(outcome, recorded_damage=recorded)
-    whole = any(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)
-    return replace(outcome, last_verified=context.clock.now()) if whole else outcome
+    any_intact = any(backup.verdict is not VerifyVerdict.FAILED for backup in outcome.backups)
+    return replace(outcome, last_verified=context.clock.now()) if any_intact else outcome
 
 
 def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> Result:
-    """The result for a manager: the first backup that failed, or how much was read."""
+    """Build the result for a manager: the first backup that failed, or how much was read."""
     warnings = []
     if outcome.overdue:
         late = count_in_words(outcome.overdue, "backup")
@@ -77,16 +83,16 @@ def result_of(outcome: ScrubOutcome, started: datetime, finished: datetime) -> R
         finished=finished,
         warnings=warnings,
     )
-    # With `damaged`, a manager tells an empty target from an older executor that counts nothing.
+    # `damaged=0` lets a manager distinguish an empty target from an older executor that reports no counts.
     damaged = outcome.recorded_damage if outcome.stored or result.exit_code else 0
     return replace(result, last_verified=outcome.last_verified, stored=outcome.stored, damaged=damaged)
 
 
 def summary_of(outcome: ScrubOutcome) -> str:
-    """The counts, for people."""
+    """Format the numbers of read, intact, deferred and archived backups."""
     read = count_in_words(len(outcome.backups), "backup")
-    size = size_in_words(sum(each.size for each in outcome.backups))
-    whole = sum(each.verdict is not VerifyVerdict.FAILED for each in outcome.backups)
-    later = f"{outcome.postponed} deferred, {outcome.overdue} of them overdue"
+    size = size_in_words(sum(backup.size for backup in outcome.backups))
+    intact = sum(backup.verdict is not VerifyVerdict.FAILED for backup in outcome.backups)
+    deferred = f"{outcome.postponed} deferred, {outcome.overdue} of them overdue"
     archived = f"; {len(outcome.archived)} archived, and not checked" if outcome.archived else ""
-    return f"{read} read ({size}), {whole} intact; {later}{archived}"
+    return f"{read} read ({size}), {intact} intact; {deferred}{archived}"

@@ -1,4 +1,4 @@
-"""The verdicts on the backups that a task read, and the result that they make."""
+"""Collects the verdicts on the backups that a task read, and builds its result from them."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 def collect_verdicts(
     verdicts: Iterable[VerifiedBackup],
 ) -> tuple[list[VerifiedBackup], InterruptedRunError | None]:
-    """All verdicts. After a signal, those until then, and the error."""
+    """Return the verdicts and None, or after an interruption the verdicts so far and the error."""
     verified: list[VerifiedBackup] = []
     try:
         verified.extend(verdicts)
@@ -28,7 +28,10 @@ def collect_verdicts(
 
 
 def count_recorded_damage(selected: SelectedBackups, verdicts: Iterable[VerifiedBackup]) -> int | None:
-    """How many backups a new listing shows as damaged or lost. None if no backup was bad, or it fails."""
+    """Count the damaged and lost backups in a fresh listing.
+
+    Return None if no verdict shows damage or loss, or if the listing fails.
+    """
     if not any(verdict.reason in {*DAMAGE, ObjectNotFoundError.reason} for verdict in verdicts):
         return None
     try:
@@ -46,21 +49,25 @@ def result_of_verdicts(
     finished: datetime,
     warnings: Sequence[str] = (),
 ) -> Result:
-    """The result for a manager: the first backup that failed, or else this reason and message."""
-    bad = [each for each in verified if each.verdict is VerifyVerdict.FAILED]
-    first = bad[0] if bad else None
-    others = f"; {len(bad) - 1} more failed" if len(bad) > 1 else ""
-    # That a snapshot is another tool's is a remark, and no warning.
-    ours = (verdict for verdict in verified if verdict in bad or is_backup_key(verdict.key))
-    own = [f"{verdict.key}: {verdict.message}" for verdict in ours if verdict.message and verdict != first]
+    """Build the result from the first failed backup, or from `reason` and `message` if none failed."""
+    failures = [backup for backup in verified if backup.verdict is VerifyVerdict.FAILED]
+    first_failure = failures[0] if failures else None
+    more_failures = f"; {len(failures) - 1} more failed" if len(failures) > 1 else ""
+    # The note that a snapshot comes from another tool is not a warning.
+    relevant = (verdict for verdict in verified if verdict in failures or is_backup_key(verdict.key))
+    verdict_warnings = [
+        f"{verdict.key}: {verdict.message}"
+        for verdict in relevant
+        if verdict.message and verdict != first_failure
+    ]
     return Result(
-        outcome=Outcome.FAILED if first else Outcome.SUCCEEDED,
-        reason=first.reason if first else reason,
-        message=f"{first.key}: {first.message}{others}" if first else message,
-        exit_code=first.exit_code if first else 0,
-        key=first.key if first else "",
-        size=sum(each.size for each in verified),
+        outcome=Outcome.FAILED if first_failure else Outcome.SUCCEEDED,
+        reason=first_failure.reason if first_failure else reason,
+        message=f"{first_failure.key}: {first_failure.message}{more_failures}" if first_failure else message,
+        exit_code=first_failure.exit_code if first_failure else 0,
+        key=first_failure.key if first_failure else "",
+        size=sum(backup.size for backup in verified),
         started=started,
         finished=finished,
-        warnings=(*own, *warnings),
+        warnings=(*verdict_warnings, *warnings),
     )

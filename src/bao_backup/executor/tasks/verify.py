@@ -1,6 +1,6 @@
-"""The task `verify`: reads the backups that a person chose, and verifies them.
+"""The task `verify`: reads and verifies the selected backups, or a local snapshot file.
 
-The task `verify` for a file on this machine. It has no receipt, and nothing is written.
+A local file has no receipt, and nothing is written for it.
 """
 
 from __future__ import annotations
@@ -30,20 +30,20 @@ from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, VerifyVer
 
 
 class VerifyRequest(NamedTuple):
-    """A cluster, and those of its backups that are to be read."""
+    """A cluster, and which of its backups to verify."""
 
     selected: SelectedBackups
     backups: Sequence[StoredBackup]
-    #: With any, encrypted backups are decrypted, too.
+    #: If there are identities, encrypted backups are also decrypted.
     identities: tuple[object, ...] = ()
-    #: The keys of damaged backups that the choice passed over.
+    #: The keys of the damaged backups that the selection skipped.
     passed_over: Sequence[str] = ()
     #: How many backups the cluster has in this target.
     stored: int = 0
 
 
 class Verified(NamedTuple):
-    """The verdicts. After a signal or the deadline: those until then, and the error."""
+    """The verdicts. After a signal or the deadline: the verdicts so far, and the error."""
 
     verdicts: list[VerifiedBackup]
     error: InterruptedRunError | None
@@ -54,7 +54,7 @@ class Verified(NamedTuple):
 
 
 def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
-    """The flow. Nothing is read yet."""
+    """Build the flow. Nothing is read yet."""
     selected = request.selected
     return VerifyFlow(
         selected.namespace,
@@ -67,18 +67,20 @@ def plan(request: VerifyRequest, context: RunContext) -> VerifyFlow:
 
 
 def execute(request: VerifyRequest, flow: VerifyFlow, _context: RunContext) -> Verified:
-    """Read the backups."""
+    """Read and verify the backups."""
     verdicts, error = collect_verdicts(flow.verify_all(request.backups))
-    recorded = len(request.passed_over) or (
-        None if error else count_recorded_damage(request.selected, verdicts)
-    )
-    return Verified(verdicts, error, request.passed_over, max(request.stored, len(verdicts)), recorded)
+    damaged: int | None = None
+    if request.passed_over:
+        damaged = len(request.passed_over)
+    elif error is None:
+        damaged = count_recorded_damage(request.selected, verdicts)
+    return Verified(verdicts, error, request.passed_over, max(request.stored, len(verdicts)), damaged)
 
 
 def result_of(done: Verified, started: datetime, finished: datetime) -> Result:
-    """The result for receivers. A backup that failed matters more than an early end.
+    """Build the result for receivers. A failed backup takes precedence over an interruption.
 
-    So does a damaged one that was passed over: reading another backup does not show that it is repaired.
+    So does a damaged backup that was skipped: verifying another one does not show that it is repaired.
     """
     message = f"{count_in_words(len(done.verdicts), 'backup')} read"
     verdicts = (*done.verdicts, *map(still_damaged, done.passed_over))
@@ -121,7 +123,7 @@ def _execute(request: FileRequest, source: SnapshotSource, _context: RunContext)
 
 
 def _result_of(done: Verified, started: datetime, finished: datetime) -> Result:
-    """The remark on a good file is in its verdict, and is no warning."""
+    """Build the result without warnings: the message in a good file's verdict is only a note."""
     return replace(result_of(done, started, finished), warnings=())
 
 
