@@ -1,4 +1,4 @@
-"""The spellings that people bring from restic, kubectl and vault. All of them are declared here.
+"""All command-line aliases, for users who are used to restic, kubectl and vault.
 
 The command line is rewritten before it is parsed, so commands, hints and the audit trail know one spelling.
 """
@@ -17,9 +17,10 @@ from bao_backup.cli.suggestions import is_foreign_option
 from bao_backup.cli.unquoted_secrets import refuse_split_secret
 from bao_backup.core.errors.configuration import ConfigurationError
 
-#: An option -> its other name, in every command that has the option. The help lists both.
+#: Option -> its alias, in every command that has the option. The help lists both.
 OPTION_ALIASES = {"--yes": "-y", "--max-count": "--keep-last"}
-JSON, LATEST = "--json", "--latest"
+JSON = "--json"
+LATEST = "--latest"
 _HELP = frozenset({"help", "-help"})
 #: The parameters of arguments that name a backup.
 _BACKUP_ARGUMENTS = frozenset({"key", "what", "old", "new", "first", "second"})
@@ -43,17 +44,19 @@ Aliases:
 
 
 def add_option_aliases(command: click.Command) -> None:
-    """Give the options of this command, and of those below it, their other names. May be repeated."""
-    for below in command.commands.values() if isinstance(command, click.Group) else ():
-        add_option_aliases(below)
+    """Add the aliases to the options of this command and its subcommands. Idempotent."""
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            add_option_aliases(subcommand)
     for name, option in options_by_name(command).items():
         if name in OPTION_ALIASES and OPTION_ALIASES[name] not in option.opts:
             option.opts.append(OPTION_ALIASES[name])
 
 
 def describe_aliases(command: click.Command) -> dict[str, tuple[str, str]]:
-    """For the command's help: each alias that is no option -> the option it stands for, and its text."""
-    options, aliases = options_by_name(command), {}
+    """Return the aliases that are not click options, as alias -> (option it stands for, help text)."""
+    options = options_by_name(command)
+    aliases = {}
     if LATEST not in options and _backup_arguments(command):
         aliases[LATEST] = "", 'Same as the backup name "latest".'
     if "--output" in options:
@@ -62,7 +65,7 @@ def describe_aliases(command: click.Command) -> dict[str, tuple[str, str]]:
 
 
 def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
-    """The command line in the program's own spelling. Whatever is no alias stays, right or wrong."""
+    """Rewrite the aliases in a command line. Everything else is left unchanged, even if it is invalid."""
     if arguments[:1] and arguments[0] in {"version", "-version"}:
         return ["--version", *arguments[1:]]
     arguments = _with_command_first(program, arguments)
@@ -75,7 +78,8 @@ def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
     arguments = [*path, *_with_two_dashes(arguments[len(path) :], command)]
     parts = list(split_arguments(arguments[len(path) :], command))
     _refuse_restic_union(parts)
-    options, expanded = options_by_name(command), parts
+    options = options_by_name(command)
+    expanded = parts
     if "--output" in options:
         expanded = [Part("output", ("--output", "json")) if _is(part, JSON) else part for part in expanded]
     if LATEST not in options:
@@ -87,7 +91,7 @@ def expand_aliases(program: click.Group, arguments: Sequence[str]) -> list[str]:
 
 
 def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Sequence[str]:
-    """Move the options that stand before a command, or before a subcommand, behind it."""
+    """Move the options that precede a command or subcommand to after it."""
     group_path, group = find_command(program, arguments)
     rest = arguments[len(group_path) :]
     if not isinstance(group, click.Group) or not rest or not rest[0].startswith("-"):
@@ -100,7 +104,7 @@ def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Seque
         *leading, last = split_arguments([*_with_two_dashes(rest[: start + 1], command)], command)
         if last.parameter:
             continue
-        # An option that the command lacks moves too, so that the command itself explains the mistake.
+        # An unsupported option moves too, so that the command itself explains the mistake.
         unknown = next((part.words[0] for part in leading if not (part.parameter or _is(part, JSON))), None)
         if unknown is None or unknown == "-h" or is_foreign_option(unknown.partition("=")[0]):
             return [*group_path, *path, *rest[:start], *rest[start + len(path) :]]
@@ -110,15 +114,17 @@ def _with_command_first(program: click.Group, arguments: Sequence[str]) -> Seque
 def _with_two_dashes(arguments: Sequence[str], command: click.Command) -> Iterator[str]:
     """Turn vault's -field=password into --field=password. Values of options stay as they are."""
     options = options_by_name(command)
-    known = {*options, JSON, LATEST, "--help"}
+    option_names = {*options, JSON, LATEST, "--help"}
     words = iter(arguments)
     for typed in words:
         if typed == "--":
             yield from (typed, *words)
             return
-        long = f"-{typed.partition('=')[0]}"
-        lacks_dash = long.startswith("--") and (long in known or is_foreign_option(long))
-        word = f"-{typed}" if lacks_dash else typed
+        long_form = f"-{typed.partition('=')[0]}"
+        is_missing_dash = long_form.startswith("--") and (
+            long_form in option_names or is_foreign_option(long_form)
+        )
+        word = f"-{typed}" if is_missing_dash else typed
         yield word
         if word in options and not options[word].is_flag:
             yield from islice(words, 1)
@@ -126,12 +132,12 @@ def _with_two_dashes(arguments: Sequence[str], command: click.Command) -> Iterat
 
 def _with_latest_argument(parts: list[Part], command: click.Command) -> list[Part]:
     """Turn --latest into the argument `latest`."""
-    backups = _backup_arguments(command)
+    backup_arguments = _backup_arguments(command)
     latest = Part("", ("latest",))
-    if len(backups) > 1:  # the order says which of them it is
+    if len(backup_arguments) > 1:  # the position decides which argument it is
         return [latest if _is(part, LATEST) else part for part in parts]
     others = [part for part in parts if not _is(part, LATEST)]
-    return [latest, *others] if backups and others != parts else parts
+    return [latest, *others] if backup_arguments and others != parts else parts
 
 
 def _backup_arguments(command: click.Command) -> frozenset[str]:
@@ -165,7 +171,7 @@ def _refuse_restic_union(parts: Sequence[Part]) -> None:
 
 
 def _is(part: Part, flag: str) -> bool:
-    """Whether the part is this flag, which the command does not have."""
+    """Whether the part is `flag`, and matched none of the command's own options."""
     return part == Part("", (flag,))
 
 

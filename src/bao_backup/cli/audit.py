@@ -1,4 +1,4 @@
-"""Which commands leave an audit trail, and what of their parameters it holds."""
+"""Defines which commands write to the audit trail, and which of their parameters are recorded."""
 
 from __future__ import annotations
 
@@ -13,28 +13,68 @@ from bao_backup.core.errors.base import BaoBackupError
 #: Commands that add, change or delete backups, read secrets, or change a server.
 AUDITED = frozenset(
     {
-        *("backup", "restore", "root-token", "prune", "accept", "pin", "unpin", "trigger", "drill"),
-        *("prove", "reseal", "copy", "discard", "browse"),
-        *("secrets list", "secrets get", "secrets diff", "secrets history", "secrets restore"),
+        "backup",
+        "restore",
+        "root-token",
+        "prune",
+        "accept",
+        "pin",
+        "unpin",
+        "trigger",
+        "drill",
+        "prove",
+        "reseal",
+        "copy",
+        "discard",
+        "browse",
+        "secrets list",
+        "secrets get",
+        "secrets diff",
+        "secrets history",
+        "secrets restore",
     }
 )
 #: Parameters that hold no secret: which backup and secret is meant, and what was overridden. No URL is here,
 #: since somebody may write a password into it.
 SHOWN = frozenset(
     {
-        *("cluster", "key", "what", "old", "new", "path", "namespace", "version", "field", "raw"),
-        *("latest", "before", "file", "force", "accept_other_keys", "no_safety_backup", "find_out", "yes"),
-        *("dry_run", "cluster_id", "until", "reason", "kubernetes", "follow_leader"),
-        *("recursive", "overwrite", "since", "values"),
+        "cluster",
+        "key",
+        "what",
+        "old",
+        "new",
+        "path",
+        "namespace",
+        "version",
+        "field",
+        "raw",
+        "latest",
+        "before",
+        "file",
+        "force",
+        "accept_other_keys",
+        "no_safety_backup",
+        "find_out",
+        "yes",
+        "dry_run",
+        "cluster_id",
+        "until",
+        "reason",
+        "kubernetes",
+        "follow_leader",
+        "recursive",
+        "overwrite",
+        "since",
+        "values",
     }
 )
 
 
 def add_audit(command: click.Command, name: str) -> None:
-    """Let this command, and those below it, write who uses them. May be repeated."""
+    """Make this command and its subcommands write audit records, if they are audited. Idempotent."""
     if isinstance(command, click.Group):
-        for below in command.commands.values():
-            add_audit(below, f"{name} {below.name}")
+        for subcommand in command.commands.values():
+            add_audit(subcommand, f"{name} {subcommand.name}")
     callback = command.callback
     if name in AUDITED and callback is not None and not hasattr(callback, "audited"):
         command.callback = _audited(callback, name)
@@ -46,14 +86,14 @@ def _audited(callback: Callable[..., Any], name: str) -> Callable[..., Any]:
         from bao_backup.adapters.audit_trail import write_record
 
         parameters = click.get_current_context().params
-        about = {each: value for each, value in parameters.items() if each in SHOWN and value}
-        write_record(name, about, "started")
+        recorded = {key: value for key, value in parameters.items() if key in SHOWN and value}
+        write_record(name, recorded, "started")
         try:
             code = callback(*arguments, **options)
         except BaoBackupError as error:
-            write_record(name, about, error.reason)
+            write_record(name, recorded, error.reason)
             raise
-        write_record(name, about, f"exit code {code}" if code else "done")
+        write_record(name, recorded, f"exit code {code}" if code else "done")
         return code
 
     with_trail.audited = True  # type: ignore[attr-defined]

@@ -56,9 +56,21 @@ TASKS = {
         "dev-server": ("dev_server", "Run a stand-in for OpenBao, to try bao-backup offline."),
     },
 }
-COMMANDS = {name: about for commands in TASKS.values() for name, about in commands.items()}
+COMMANDS = {name: entry for commands in TASKS.values() for name, entry in commands.items()}
 #: The commands that `bao-backup -h` describes. It only names the others.
 COMMON_COMMANDS = (
-    *("init", "check", "backup", "list", "restore", "secrets", "serve", "status"),
-    *("show", "inspect", "verify", "scrub", "prove", "drill"),
+    "init",
+    "check",
+    "backup",
+    "list",
+    "restore",
+    "secrets",
+    "serve",
+    "status",
+    "show",
+    "inspect",
+    "verify",
+    "scrub",
+    "prove",
+    "drill",
 )

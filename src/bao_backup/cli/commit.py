@@ -1,4 +1,4 @@
-"""The commit that this program was made from. The build runs this file too, so it imports only the stdlib."""
+"""Finds the commit that this program was built from. The build runs this file, so it uses only stdlib."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ _COMMIT = re.compile(r"([0-9a-f]{8})[0-9a-f]*(-dirty)?")
 
 
 def commit() -> str:
-    """Eight hex digits, with "-dirty" if the checkout has changes. Empty if the commit is not known."""
+    """Return the commit as eight hex digits, plus "-dirty" for a modified checkout, or "" if unknown."""
     recorded = RECORD.read_text(encoding="utf-8").strip() if RECORD.is_file() else ""
-    found = _COMMIT.fullmatch(recorded) or _COMMIT.fullmatch(_ask_git())
-    return "".join(found.groups("")) if found else ""
+    match = _COMMIT.fullmatch(recorded) or _COMMIT.fullmatch(_ask_git())
+    return "".join(match.groups("")) if match else ""
 
 
 def _ask_git() -> str:
@@ -25,7 +25,7 @@ def _ask_git() -> str:
         return ""
     command = ["git", "describe", "--always", "--dirty", "--abbrev=8", "--exclude=*"]
     try:
-        done = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)  # noqa: S603 - fixed words
+        process = subprocess.run(command, cwd=source, capture_output=True, text=True, check=False)  # noqa: S603 - fixed arguments
     except OSError:
         return ""
-    return done.stdout.strip()
+    return process.stdout.strip()

@@ -1,4 +1,4 @@
-"""Completes the commands that hints name with the options of the command that ran.
+"""Completes the commands mentioned in hints with the options of the current command line.
 
 The lower layers write "run bao-backup accept NAME", since they do not know how the cluster was selected.
 """
@@ -30,15 +30,24 @@ _LOCATIONS = frozenset({"config", "target"}) | _MANAGER
 #: The parameters that select the cluster, and open its backups.
 _SELECTION = frozenset({"cluster", "trusted_keys"})
 _KEYS = frozenset(
-    {"identity_files", "unseal_keys", "namespace_keys", "static_key", "kms", "kms_endpoint"}
-    | {"transit", "transit_token", "transit_ca"}
+    {
+        "identity_files",
+        "unseal_keys",
+        "namespace_keys",
+        "static_key",
+        "kms",
+        "kms_endpoint",
+        "transit",
+        "transit_token",
+        "transit_ca",
+    }
 )
 #: The options of these commands do not select one cluster's backups.
 _WITHOUT_SELECTION = frozenset({"init", "serve", "operator"})
 
 
 class _Mention(NamedTuple):
-    """A command that a text names."""
+    """A command mentioned in a message."""
 
     path: tuple[str, ...]
     command: click.Command
@@ -62,7 +71,7 @@ class HintCompleter:
         self._selection = selection
 
     def __call__(self, text: str) -> str:
-        """The text with complete commands. A command that names its own location stays as it is."""
+        """Complete the commands in the text, except those that already specify a location."""
         for match in reversed(list(_MENTION.finditer(text))):
             mention = self._read_mention(text, match.end())
             if mention is not None and (options := self._options_for(mention, text)):
@@ -70,55 +79,60 @@ class HintCompleter:
         return text
 
     def _read_mention(self, text: str, start: int) -> _Mention | None:
-        """The command that follows the program's name. None if the sentence is about the program itself."""
+        """Parse the command after the program's name. Return None if the text means the program itself."""
         matches: list[re.Match[str]] = []
-        while match := _NEXT_WORD.match(text, matches[-1].end() if matches else start):
+        position = start
+        while match := _NEXT_WORD.match(text, position):
             matches.append(match)
+            position = match.end()
         words = [match[1] for match in matches]
         path, command = find_command(self._program, words)
         if isinstance(command, click.Group):
             return None
-        options, choices = options_by_name(command), _choices_of_arguments(command)
+        options = options_by_name(command)
+        choices = _choices_of_arguments(command)
         clause = _END_OF_CLAUSE.split(text[start:], maxsplit=1)[0]
-        named = (options.get(name) for name in re.findall(r"(?<= )--?[a-z][a-z-]*", clause))
-        parameters = frozenset(option.name for option in named if option and option.name)
-        length, arguments = len(path), 0
+        mentioned_options = (options.get(name) for name in re.findall(r"(?<= )--?[a-z][a-z-]*", clause))
+        parameters = frozenset(option.name for option in mentioned_options if option and option.name)
+        length = len(path)
+        argument_count = 0
         while length < len(words):
             word = words[length]
             if option := options.get(word):
                 length += 1 if option.is_flag else 2
             elif word in choices or _ARGUMENT.fullmatch(word):
                 length += 1
-                arguments += 1
+                argument_count += 1
             else:
                 break
         end = matches[min(length, len(words)) - 1].end()
-        return _Mention(path, command, parameters, arguments, end)
+        return _Mention(path, command, parameters, argument_count, end)
 
     def _options_for(self, mention: _Mention, text: str) -> list[str]:
+        """Return the arguments and options to append to a mentioned command."""
         if self._selection is not None and mention.path[0] in {"init", "notify"}:
             return _options_for_manager(mention, self._selection)
         path, command = find_command(self._program, self._arguments)
-        selects = self._selection is not None or (path and path[0] not in _WITHOUT_SELECTION)
-        # As after a mistyped option.
+        has_selection = self._selection is not None or (path and path[0] not in _WITHOUT_SELECTION)
+        # True after a mistyped option, for example.
         is_about_usage = f"{PROGRAM} {' '.join(mention.path)} --help" in text
-        if not selects or is_about_usage or mention.parameters & _LOCATIONS:
+        if not has_selection or is_about_usage or mention.parameters & _LOCATIONS:
             return []
-        ran = self._selection or CommandLine.parse(self._arguments[len(path) :], command)
+        current = self._selection or CommandLine.parse(self._arguments[len(path) :], command)
         if mention.path == path and text.startswith(" again", mention.end):
-            return ran.words
+            return current.words
         if mention.path[0] in {"init", "restore"}:
             return []  # init writes a new document, and a restore prints its commands in full
         accepted = {option.name or "" for option in options_by_name(mention.command).values()}
         carried = _carried_parameters(path, mention) & accepted
-        arguments = _missing_arguments(mention, command, ran)
-        if "config" in accepted and _needs_document(ran, carried):
-            return [*arguments, "--config", "FILE", *ran.options(carried & _SELECTION)]
-        return [*arguments, *ran.options(carried)]
+        arguments = _missing_arguments(mention, command, current)
+        if "config" in accepted and _needs_document(current, carried):
+            return [*arguments, "--config", "FILE", *current.options(carried & _SELECTION)]
+        return [*arguments, *current.options(carried)]
 
 
 def _options_for_manager(mention: _Mention, selection: CommandLine) -> list[str]:
-    """The options with which `notify test` tries a manager's receivers, or `init` writes where it reads."""
+    """Return the options that point `notify test` or `init` at a manager's configuration."""
     if mention.path != ("init",):
         return selection.options({"config", "secrets", "notify_file"})
     config = "".join(selection.options({"config"})[-1:])
@@ -128,7 +142,7 @@ def _options_for_manager(mention: _Mention, selection: CommandLine) -> list[str]
 
 
 def _missing_arguments(mention: _Mention, command: click.Command, ran: CommandLine) -> list[str]:
-    """The required arguments that the text lacks: the typed backup and path, or placeholders."""
+    """Return the required arguments that the mention omits: the user's own values, or placeholders."""
     names = (argument.name for argument in _arguments_of(command))
     typed = dict(zip(names, ran.arguments, strict=False))
     # A backup called `key` is the one that failed, and the hint may mean another.
@@ -146,7 +160,7 @@ def _arguments_of(command: click.Command) -> list[click.Argument]:
 
 
 def _carried_parameters(ran: tuple[str, ...], mention: _Mention) -> frozenset[str]:
-    """The parameters that mean the same in the command that ran and in the one that the hint names."""
+    """Return the parameters that mean the same in the current command and in the mentioned one."""
     carried = _DOCUMENT | _URL | _MANAGER | _SELECTION | _KEYS
     if mention.path == ("copy",):
         # Only a document names the other targets, and with an identity a copy may be written decrypted.

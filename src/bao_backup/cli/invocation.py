@@ -22,7 +22,7 @@ class Invocation(NamedTuple):
 
 
 def in_context(work: Callable[[], T]) -> Callable[[], T]:
-    """`work` for another thread: click knows the current command only in its own."""
+    """Wrap `work` so that it sees the current click context, which is thread-local, in another thread."""
     context = click.get_current_context(silent=True)
 
     def run() -> T:
@@ -34,13 +34,14 @@ def in_context(work: Callable[[], T]) -> Callable[[], T]:
 
 
 def read_once(file: Path, read: Callable[[Path], T]) -> T:
-    """`read(file)`, once for each version of the file: a command asks several times, and it may be large."""
+    """Return `read(file)`, cached until the file changes: a command may need a large file several times."""
     context = click.get_current_context(silent=True)
-    known: dict[object, T] = context.meta.setdefault("bao_backup.read", {}) if context else {}
+    cache: dict[object, T] = context.meta.setdefault("bao_backup.read", {}) if context else {}
     try:
-        status = file.stat()
+        file_stat = file.stat()
     except OSError:
         return read(file)
-    if (version := (read, file, status.st_ctime_ns, status.st_size)) not in known:
-        known[version] = read(file)
-    return known[version]
+    cache_key = (read, file, file_stat.st_ctime_ns, file_stat.st_size)
+    if cache_key not in cache:
+        cache[cache_key] = read(file)
+    return cache[cache_key]

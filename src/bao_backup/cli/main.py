@@ -37,15 +37,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 
 def run_for_kubectl() -> None:
-    """The plugin of kubectl: commands that can ask a manager ask the one on Kubernetes."""
+    """Run as the kubectl plugin, whose commands query the manager on Kubernetes by default."""
     os.environ.setdefault("BAO_BACKUP_KUBERNETES", "true")
     run()
 
 
 def run() -> None:
-    """The console script."""
+    """Run as the console script, and exit the process."""
     if sys.argv[1:] and sys.argv[1] in _LEAVE_RESULTS:
-        # SIGTERM waits while the program loads, until `wiring.stopped_by_signals` can turn it into a result.
+        # Block SIGTERM while the program loads, until `wiring.cancel_on_signals` can turn it into a result.
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})
     code = main()
     if any(thread.daemon and thread.name in {"upload", "task"} for thread in threading.enumerate()):

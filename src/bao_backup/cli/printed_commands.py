@@ -1,4 +1,4 @@
-"""The command line that ran, as the source of every command that is printed for people to paste."""
+"""Parses the current command line, and builds from it the commands printed for users to paste."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _CREATED = frozenset({"file", "result", "state"})
 
 
 class Part(NamedTuple):
-    """An option with its value, or a word that is no option."""
+    """An option with its value, or a positional argument."""
 
     #: The name of the option's parameter. Empty for command names and arguments.
     parameter: str
@@ -42,7 +42,7 @@ class CommandLine:
 
     @classmethod
     def current(cls) -> CommandLine:
-        """The line of the command that runs. Empty outside of a command."""
+        """Return the running command's command line, or an empty one outside a command."""
         context = click.get_current_context(silent=True)
         invocation = context.find_object(Invocation) if context else None
         if context is None or invocation is None:
@@ -61,42 +61,42 @@ class CommandLine:
 
     @property
     def arguments(self) -> list[str]:
-        """The words that are no options."""
+        """The positional arguments."""
         return [word for part in self.parts if not part.parameter for word in part.words if word != "--"]
 
     def options(self, parameters: Collection[str]) -> list[str]:
-        """The words of the options with these parameters."""
+        """Return the options for these parameters, with their values."""
         return [word for part in self.parts if part.parameter in parameters for word in part.words]
 
     def without(self, *parameters: str) -> CommandLine:
-        """The line without these options."""
+        """Return the command line without the options for these parameters."""
         return CommandLine(tuple(part for part in self.parts if part.parameter not in parameters))
 
     def with_options(self, *options: str) -> list[str]:
-        """The words with further options, which must stand before a `--`."""
+        """Return all words, with additional options inserted before any `--`."""
         words = self.words
         end = _end_of_options(words)
         return [*words[:end], *options, *words[end:]]
 
 
 def format_command(words: Sequence[str]) -> str:
-    """The shell command that runs this program with these words."""
+    """Format a shell command that runs this program with these arguments."""
     return f"{PROGRAM} {format_words(words)}".rstrip()
 
 
 def format_words(words: Sequence[str]) -> str:
-    """Quote words for a shell. A pipe ends with the command that got it, so it becomes a placeholder."""
+    """Quote arguments for a shell. A pipe's path becomes a placeholder, since it cannot be reused."""
     end = _end_of_options(words)
     return shlex.join([*map(_without_pipe, words[:end]), *words[end:]])
 
 
 def has_pipe(words: Sequence[str]) -> bool:
-    """Whether `format_words` puts a placeholder in the place of a pipe."""
+    """Whether an argument is a pipe, which `quote_arguments` replaces with a placeholder."""
     return format_words(words) != shlex.join(words)
 
 
 def options_by_name(command: click.Command) -> dict[str, click.Option]:
-    """The options of a command, by each of their spellings."""
+    """Map every name of the command's options to its option."""
     options = (parameter for parameter in command.params if isinstance(parameter, click.Option))
     return {name: option for option in options for name in (*option.opts, *option.secondary_opts)}
 
@@ -106,25 +106,26 @@ def _end_of_options(words: Sequence[str]) -> int:
 
 
 def _without_pipe(word: str) -> str:
-    """The word may be NAMESPACE=FILE."""
-    before, equals, file = word.rpartition("=")
-    return f"{before}{equals}{PLACEHOLDER}" if ends_with_command(file) else word
+    """Replace a pipe's path with the placeholder, also within NAMESPACE=FILE."""
+    prefix, equals, file = word.rpartition("=")
+    return f"{prefix}{equals}{PLACEHOLDER}" if ends_with_command(file) else word
 
 
 def find_command(group: click.Group, words: Sequence[str]) -> tuple[tuple[str, ...], click.Command]:
-    """The command below `group` that the first words name, with these words."""
+    """Resolve the leading words to a subcommand of `group`. Return its path and the command."""
     command: click.Command = group
     path: tuple[str, ...] = ()
     for word in words:
         if not isinstance(command, click.Group):
             break
         try:
-            below = command.get_command(click.Context(command), word)
+            subcommand = command.get_command(click.Context(command), word)
         except ConfigurationError:
-            break  # its extra is not installed, which the command itself will say
-        if below is None:
+            break  # its extra is not installed, which the command itself will report
+        if subcommand is None:
             break
-        command, path = below, (*path, word)
+        command = subcommand
+        path = (*path, word)
     return path, command
 
 
@@ -158,7 +159,7 @@ def _parse_parts(arguments: Sequence[str], command: click.Command) -> Iterator[P
 
 
 def _split_option(word: str, options: dict[str, click.Option]) -> tuple[str, str | None]:
-    """The name and the attached value of `--name=value` or `-nvalue`. None if no value is attached."""
+    """Split `--name=value` or `-nvalue` into name and value. The value is None if none is attached."""
     if word.startswith("--"):
         name, equals, value = word.partition("=")
         return name, value if equals else None
@@ -169,12 +170,15 @@ def _split_option(word: str, options: dict[str, click.Option]) -> tuple[str, str
 
 
 def _without_secret(option: click.Option, value: str) -> str:
-    """The value, or a placeholder: people give a key where its file is expected, or a password in a URL."""
+    """Return the value, or a placeholder if it may be a secret.
+
+    Users sometimes pass a key instead of its file, or put a password in a URL.
+    """
     metavar = option.metavar or ""
     if "://" in value and "@" in value:
         return "URL"
     if option.name == "config" and value == "-":
-        return "FILE"  # standard input is read by now
+        return "FILE"  # standard input has already been consumed
     if option.name in _CREATED or not (isinstance(option.type, click.Path) or "FILE" in metavar):
         return value
     path = value.partition("=")[2] if "=" in metavar else value

@@ -72,7 +72,8 @@ class Commands(click.Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         if cmd_name not in COMMANDS:
             return super().get_command(ctx, cmd_name)
-        module = load(f"bao_backup.cli.commands.{COMMANDS[cmd_name][0]}")
+        module_name, _ = COMMANDS[cmd_name]
+        module = load(f"bao_backup.cli.commands.{module_name}")
         command: click.Command = getattr(module, cmd_name.replace("-", "_") + "_command")
         add_variables(command, cmd_name)
         add_option_aliases(command)
@@ -85,48 +86,48 @@ class Commands(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         try:
-            name, command, words = super().resolve_command(ctx, args)
+            name, command, arguments = super().resolve_command(ctx, args)
         except click.UsageError as error:
             from difflib import get_close_matches
 
-            near = get_close_matches(args[0], COMMANDS, n=1)
-            if near:
-                raise click.UsageError(f"{error.message} Did you mean {near[0]!r}?", ctx) from error
+            matches = get_close_matches(args[0], COMMANDS, n=1)
+            if matches:
+                raise click.UsageError(f"{error.message} Did you mean {matches[0]!r}?", ctx) from error
             raise
         if command is not None and not ctx.resilient_parsing:
-            refuse_split_secret(command, words)
-            ctx.with_resource(warn_of_ignored_variables(command, name or "", COMMANDS, words))
-        return name, command, words
+            refuse_split_secret(command, arguments)
+            ctx.with_resource(warn_of_ignored_variables(command, name or "", COMMANDS, arguments))
+        return name, command, arguments
 
 
 def add_variables(command: click.Command, name: str) -> None:
-    """Give each option of this command, and of the commands below it, its variable. May be repeated.
+    """Bind an environment variable to each option of this command and its subcommands. Idempotent.
 
     Options that select the cluster and its backups also have a short variable for all commands, such as
     BAO_BACKUP_TARGET. Runs of managers inherit none of these variables.
     """
     if isinstance(command, click.Group):
-        for below in command.commands.values():
-            add_variables(below, f"{name} {below.name}")
+        for subcommand in command.commands.values():
+            add_variables(subcommand, f"{name} {subcommand.name}")
     for option in command.params:
         if isinstance(option, click.Option):
-            known = [option.envvar] if isinstance(option.envvar, str) else list(option.envvar or ())
-            own = variable_of(name, option)
-            option.envvar = known if own in known else [own, *known]
+            existing = [option.envvar] if isinstance(option.envvar, str) else list(option.envvar or ())
+            variable = variable_of(name, option)
+            option.envvar = existing if variable in existing else [variable, *existing]
 
 
 def variable_of(command: str, option: click.Option) -> str:
-    """The variable of an option: "restore" and --expect-sha256 -> BAO_BACKUP_RESTORE_EXPECT_SHA256."""
-    long = next(name for name in option.opts if name.startswith("--"))
-    return "_".join(("BAO_BACKUP", *command.split(), long.removeprefix("--"))).replace("-", "_").upper()
+    """Return an option's variable: "restore", --expect-sha256 -> BAO_BACKUP_RESTORE_EXPECT_SHA256."""
+    long_name = next(name for name in option.opts if name.startswith("--"))
+    return "_".join(("BAO_BACKUP", *command.split(), long_name.removeprefix("--"))).replace("-", "_").upper()
 
 
 def _print_version(context: click.Context, _: click.Parameter, wanted: bool) -> None:
     if wanted and not context.resilient_parsing:
         from bao_backup.cli.commit import commit
 
-        known = commit()
-        click.echo(f"{NAME}, version {__version__}" + (f" (commit {known})" if known else ""))
+        commit_id = commit()
+        click.echo(f"{NAME}, version {__version__}" + (f" (commit {commit_id})" if commit_id else ""))
         context.exit()
 
 
@@ -155,14 +156,13 @@ def call(arguments: list[str]) -> int:
 
     With --verbose, -v or the variable BAO_BACKUP_VERBOSE, the cause follows.
     """
-    own = arguments[: arguments.index("--")] if "--" in arguments else arguments
-    verbose = not {"--verbose", "-verbose", "-v"}.isdisjoint(own) or bool(
-        os.environ.get("BAO_BACKUP_VERBOSE")
-    )
-    with ExitStack() as hints:
+    before_separator = arguments[: arguments.index("--")] if "--" in arguments else arguments
+    has_verbose_flag = not {"--verbose", "-verbose", "-v"}.isdisjoint(before_separator)
+    verbose = has_verbose_flag or bool(os.environ.get("BAO_BACKUP_VERBOSE"))
+    with ExitStack() as stack:
         try:
             arguments = expand_aliases(program, arguments)
-            hints.enter_context(completing_hints(partial(_complete_hints, arguments)))
+            stack.enter_context(completing_hints(partial(_complete_hints, arguments)))
             return _dispatch(arguments, Invocation(verbose, tuple(arguments)))
         except NoArgsIsHelpError as error:
             click.echo(short_help(error.ctx), err=True)
@@ -188,20 +188,23 @@ def _complete_hints(arguments: list[str], text: str) -> str:
 
 
 def as_our_error(error: Exception) -> BaoBackupError:
-    """Any failure of a command, with a reason and a hint."""
+    """Convert any exception from a command to a BaoBackupError, with a reason and a hint."""
     if isinstance(error, click.ClickException):
         return usage_error(error)
     return error if isinstance(error, BaoBackupError) else _unhandled(error)
 
 
 def _unhandled(error: Exception) -> BaoBackupError:
-    """A defect, unless the user may not reach a path: then even the question whether it exists fails."""
+    """Wrap an unexpected exception in an InternalError, or an inaccessible path in a ConfigurationError.
+
+    The latter is not a bug: without permission, even checking whether a path exists raises.
+    """
     if not (isinstance(error, PermissionError) and error.filename):
         return InternalError.unforeseen("finish the command", error)
     hint = "give this user access to it and to every folder above it, or name another path"
-    refused = ConfigurationError(f"access {error.filename}", "permission denied", hint=hint)
-    refused.__cause__ = error
-    return refused
+    denied = ConfigurationError(f"access {error.filename}", "permission denied", hint=hint)
+    denied.__cause__ = error
+    return denied
 
 
 def _dispatch(arguments: list[str], invocation: Invocation) -> int:
@@ -221,8 +224,8 @@ def _dispatch(arguments: list[str], invocation: Invocation) -> int:
             program.make_context(NAME, arguments, obj=invocation) as context,
         ):
             code = program.invoke(context)
-    except click.exceptions.Exit as end:
-        code = end.exit_code
+    except click.exceptions.Exit as exit_request:
+        code = exit_request.exit_code
     except click.Abort:
         why = "interrupted by Ctrl-C, or by the end of the input"
         raise InterruptedRunError("read your answer", why, hint="run the command again") from None

@@ -1,4 +1,4 @@
-"""Completes the commands that findings name, for the cluster and the manager that they are about."""
+"""Completes the commands in findings with the options that select their cluster and manager."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ _PARAMETERS = {
 
 
 class RemedyCompleter:
-    """The `CompleteCommands` of the command line. Any thread may call it."""
+    """The command line's implementation of `CompleteCommands`. Any thread may call it."""
 
     def __init__(self, selection: CommandLine) -> None:
         # A finding names its own cluster and target.
@@ -31,35 +31,42 @@ class RemedyCompleter:
 
     @classmethod
     def of_manager(cls, options: Mapping[str, str]) -> RemedyCompleter:
-        """For the manager that these options select. A flag has the empty value."""
-        known = ((name, value) for name, value in options.items() if name in _PARAMETERS)
-        parts = (Part(_PARAMETERS[name], (name, value) if value else (name,)) for name, value in known)
+        """Create a completer for the manager that these options select. A flag has the value ""."""
+        parts = []
+        for name, value in options.items():
+            if name in _PARAMETERS:
+                words = (name, value) if value else (name,)
+                parts.append(Part(_PARAMETERS[name], words))
         return cls(CommandLine(tuple(parts)))
 
     @classmethod
     def of_command(cls, config: Path | None) -> RemedyCompleter:
-        """For the command that runs. Its message is read elsewhere, without cron's folder and variables."""
-        typed = CommandLine.current()
-        parts = tuple(part for part in typed.parts if part.parameter)
-        if config is not None and "target" not in typed.parameters and str(config) != "-":
+        """Create a completer from the options of the running command.
+
+        --config is made explicit and absolute: the message is read without cron's working directory and
+        environment.
+        """
+        current = CommandLine.current()
+        parts = tuple(part for part in current.parts if part.parameter)
+        if config is not None and "target" not in current.parameters and str(config) != "-":
             document = Part("config", ("--config", shown_name(absolute_name(config))))
             parts = (document, *(part for part in parts if part.parameter != "config"))
         return cls(CommandLine(parts))
 
     def __call__(self, text: str, cluster: str) -> str:
-        """The text with complete commands. `cluster` is NAMESPACE/NAME, or empty."""
+        """Complete the commands in the text. `cluster` is NAMESPACE/NAME, or empty."""
         if f"{PROGRAM} " not in text:
             return text
         from bao_backup.cli.hints import HintCompleter  # it loads the commands that the text names
 
-        chosen = (Part("cluster", ("--cluster", cluster)),) if cluster else ()
-        return HintCompleter(program, (), CommandLine((*self._parts, *chosen)))(text)
+        cluster_option = (Part("cluster", ("--cluster", cluster)),) if cluster else ()
+        return HintCompleter(program, (), CommandLine((*self._parts, *cluster_option)))(text)
 
     def findings(self, findings: Iterable[Finding], cluster: str = "") -> tuple[Finding, ...]:
-        """The findings of one cluster, or of the manager, with complete commands."""
+        """Complete the commands in the findings of one cluster, or of the manager."""
         return tuple(with_commands(finding, cluster, self) for finding in findings)
 
 
 def path_options(paths: Mapping[str, Path | None]) -> dict[str, str]:
-    """The options that have a path, with paths that work from any folder."""
+    """Return the path options that are set, with absolute paths."""
     return {name: shown_name(absolute_name(path)) for name, path in paths.items() if path}

@@ -73,12 +73,12 @@ _UNKNOWN_COMMAND = re.compile(r"No such command '([^']*)'")
 
 
 def is_foreign_option(name: str) -> bool:
-    """Whether there is a hint for this option."""
+    """Whether this is another tool's option for which there is a hint."""
     return any(name in names for names in OPTION_HINTS)
 
 
 def explain_habit(error: click.ClickException) -> tuple[str, str] | None:
-    """The mistake and the hint, if the user typed another tool's command or option."""
+    """Return (message, hint) if the user typed another tool's command or option, else None."""
     context = error.ctx if isinstance(error, click.UsageError) else None
     if context is None:
         return None
@@ -86,20 +86,23 @@ def explain_habit(error: click.ClickException) -> tuple[str, str] | None:
         return f"No such option {error.option_name!r}.", hint
     if _lacks_path_after_backup(error, context):
         return error.format_message(), _BACKUP_FIRST
-    typed = _unknown_command(error, context)
-    hint = next((hint for names, hint in COMMAND_HINTS.items() if typed in names), "")
-    return (f"No such command {typed!r}.", hint) if hint else None
+    command_name = _unknown_command(error, context)
+    hint = next((hint for names, hint in COMMAND_HINTS.items() if command_name in names), "")
+    return (f"No such command {command_name!r}.", hint) if hint else None
 
 
 def _option_hint(typed: str, command: click.Command) -> str:
     arguments = (parameter.name for parameter in command.params if isinstance(parameter, click.Argument))
-    own = {*options_by_name(command), *arguments}
+    supported = {*options_by_name(command), *arguments}
     hints = next((hints for names, hints in OPTION_HINTS.items() if typed in names), {})
-    return next((hint for needed, hint in hints.items() if needed in own), "")
+    return next((hint for needed, hint in hints.items() if needed in supported), "")
 
 
 def _lacks_path_after_backup(error: click.ClickException, context: click.Context) -> bool:
-    """As in `secrets get secret/app`, after `vault kv get`: the only argument counts as the backup."""
+    """Whether the path is missing because the only argument was taken for the backup.
+
+    Users of `vault kv get` tend to type `secrets get secret/app`.
+    """
     missing = error.param if isinstance(error, click.MissingParameter) else None
     return missing is not None and missing.name == "path" and "what" in context.params
 
@@ -107,6 +110,6 @@ def _lacks_path_after_backup(error: click.ClickException, context: click.Context
 def _unknown_command(error: click.ClickException, context: click.Context) -> str:
     invocation = context.find_object(Invocation)
     if invocation and invocation.arguments[:2] == ("operator", "raft"):
-        return "operator raft"  # we have an `operator` too, so click only misses its options
-    unknown = _UNKNOWN_COMMAND.match(error.message)
-    return unknown[1] if unknown and context.parent is None else ""
+        return "operator raft"  # we have an `operator` too, so click only reports missing options
+    match = _UNKNOWN_COMMAND.match(error.message)
+    return match[1] if match and context.parent is None else ""

@@ -1,4 +1,4 @@
-"""Refuses a secret that stands in the place of a file, and that the shell has split into words.
+"""Rejects a secret that was passed instead of a file name, and that the shell has split into words.
 
 `--identity $KEY` leaves all words of the key but the first as arguments. click would repeat them as
 unexpected, and a command would take one for the key of a backup, and write it into the audit trail.
@@ -20,10 +20,10 @@ from bao_backup.file_names import NOT_SHOWN, may_be_secret
 
 #: Arguments that are neither files nor parts of a secret.
 _OWN_WORDS = frozenset({"-", "--", "-h", "--help", "latest", "oldest", "random"})
-#: Options for what a command creates, so that it does not exist yet.
+#: Options for paths that a command creates, and that therefore may not exist yet.
 OUTPUTS = frozenset({"--file", "--output-folder", "--result", "--state"})
 _LOOK_SECONDS = 2.0
-#: Surplus words that a usage error repeats: those that are too short for a key or a token, and options.
+#: Extra arguments that a usage error may quote: options, and words too short for a key or a token.
 _HARMLESS = re.compile(r"\S{,15}|--[a-z][a-z0-9-]*")
 
 
@@ -36,17 +36,17 @@ def names_file(option: click.Parameter) -> bool:
 def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
     """Raise ConfigurationError if an option's file does not exist, and a stray word follows its name."""
     options = list(_options_of(command))
-    known = _OWN_WORDS.union(*(option.opts + option.secondary_opts for option in options))
-    of_files = {name for option in options if names_file(option) for name in option.opts}
-    for number, word in enumerate(words):
-        name, joined, value = word.partition("=")
-        given = [value, *words[number + 1 : number + 2]] if joined else words[number + 1 : number + 3]
-        if name not in of_files or len(given) < 2:
+    reserved = _OWN_WORDS.union(*(option.opts + option.secondary_opts for option in options))
+    file_options = {name for option in options if names_file(option) for name in option.opts}
+    for index, word in enumerate(words):
+        name, equals, value = word.partition("=")
+        next_words = [value, *words[index + 1 : index + 2]] if equals else words[index + 1 : index + 3]
+        if name not in file_options or len(next_words) < 2:
             continue
-        file, following = given
+        file, following = next_words
         if name == "--namespace-keys":
             file = file.partition("=")[2].strip("=") or file
-        if file in known or following.partition("=")[0] in known or file.startswith("age1"):
+        if file in reserved or following.partition("=")[0] in reserved or file.startswith("age1"):
             continue
         if _is_unknown(file) and _is_unknown(following):
             why = "no such file, and more words follow; none is shown, as they may be a secret"
@@ -55,15 +55,15 @@ def refuse_split_secret(command: click.Command, words: Sequence[str]) -> None:
 
 
 def usage_message(error: click.ClickException) -> str:
-    """The message of click, without surplus words that may be secrets."""
+    """Return click's error message, without extra arguments that may be secrets."""
     message = error.format_message()
     if isinstance(error, click.NoSuchOption):  # a key in PEM begins with dashes
         return f"No such option {NOT_SHOWN}" if _is_withheld(error.option_name) else message
     if isinstance(error, click.BadParameter) and error.param is not None:
         return message.replace(error.message, with_plain_range(error.message, error.param.type))
-    surplus = re.fullmatch(r"(Got unexpected extra arguments?) \((.*)\)", message, re.DOTALL)
-    if surplus and any(map(_is_withheld, surplus[2].split())):
-        return f"{surplus[1]} {NOT_SHOWN}"
+    extra = re.fullmatch(r"(Got unexpected extra arguments?) \((.*)\)", message, re.DOTALL)
+    if extra and any(map(_is_withheld, extra[2].split())):
+        return f"{extra[1]} {NOT_SHOWN}"
     return message
 
 
@@ -73,8 +73,9 @@ def _is_withheld(word: str) -> bool:
 
 def _options_of(command: click.Command) -> Iterator[click.Option]:
     yield from (parameter for parameter in command.params if isinstance(parameter, click.Option))
-    for below in command.commands.values() if isinstance(command, click.Group) else ():
-        yield from _options_of(below)
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            yield from _options_of(subcommand)
 
 
 def _is_unknown(word: str) -> bool:

@@ -1,4 +1,4 @@
-"""Reports a mistake in the command line: as click does at a terminal, and on one line elsewhere."""
+"""Formats usage errors: in click's style on a terminal, and on one line elsewhere."""
 
 from __future__ import annotations
 
@@ -16,26 +16,29 @@ _SUGGESTION = re.compile(r"\.? \(?(Did you mean [^?]*\?)\)?$")
 
 
 def usage_error(error: click.ClickException) -> ConfigurationError:
-    """The mistake as an error with a reason, for scripts, logs and notifications."""
+    """Convert a click error to a ConfigurationError, for scripts, logs and notifications."""
     context = _context_of(error)
     command = context.command_path if context else _PROGRAM
-    why, hint = one_line(usage_message(error)), f"see {command} --help"
-    if habit := explain_habit(error):
-        why, hint = habit
+    why = one_line(usage_message(error))
+    hint = f"see {command} --help"
+    if equivalent := explain_habit(error):
+        why, hint = equivalent
     elif suggestion := _SUGGESTION.search(why):
-        why, hint = why[: suggestion.start()], f"{_lowered(suggestion[1])} See {command} --help"
+        why = why[: suggestion.start()]
+        hint = f"{_lowered(suggestion[1])} See {command} --help"
     return ConfigurationError(f"run {command}", _lowered(why.rstrip(".")), hint=hint)
 
 
 def format_usage_error(error: click.ClickException) -> str:
-    """The mistake for a terminal. Unlike click's own text, it repeats no word that may be a secret."""
+    """Format a usage error for a terminal. Unlike click, never quote an argument that may be a secret."""
     context = _context_of(error)
-    mistake = f"Error: {one_line(usage_message(error))}"
-    if habit := explain_habit(error):
-        mistake = f"Error: {habit[0]}\nHint:  {habit[1]}"
+    message = f"Error: {one_line(usage_message(error))}"
+    if equivalent := explain_habit(error):
+        why, hint = equivalent
+        message = f"Error: {why}\nHint:  {hint}"
     if context is None:
-        return mistake
-    return f"{context.get_usage()}\nTry '{context.command_path} -h' for help.\n\n{mistake}"
+        return message
+    return f"{context.get_usage()}\nTry '{context.command_path} -h' for help.\n\n{message}"
 
 
 def _context_of(error: click.ClickException) -> click.Context | None:
@@ -43,5 +46,5 @@ def _context_of(error: click.ClickException) -> click.Context | None:
 
 
 def _lowered(sentence: str) -> str:
-    """The sentence as a clause. A first word in capitals, such as KEY, is the name of an argument."""
+    """Lower-case the first letter, unless the first word is an upper-case argument name such as KEY."""
     return sentence if sentence[:2].isupper() else sentence[:1].lower() + sentence[1:]

@@ -23,12 +23,29 @@ IGNORED_BESIDE_DOCUMENT = (
 SHARED = frozenset(
     PREFIX + name
     for name in (
-        *("CONFIG", "CLUSTER", "TARGET", "CREDENTIALS", "SECRETS", "STATE", "VERBOSE", "KUBERNETES"),
-        *("IDENTITY", "ENCRYPT_TO", "NOTIFY", "NOTIFY_FILE", "PAGE_URL", "CLOUD_LOGIN", "AUDIT_FILE"),
-        *("NAMESPACE", "EARLIER_IMAGE", "IMAGE_PULL_SECRET", "BROWSING", "RUN_CLAIM"),
+        "CONFIG",
+        "CLUSTER",
+        "TARGET",
+        "CREDENTIALS",
+        "SECRETS",
+        "STATE",
+        "VERBOSE",
+        "KUBERNETES",
+        "IDENTITY",
+        "ENCRYPT_TO",
+        "NOTIFY",
+        "NOTIFY_FILE",
+        "PAGE_URL",
+        "CLOUD_LOGIN",
+        "AUDIT_FILE",
+        "NAMESPACE",
+        "EARLIER_IMAGE",
+        "IMAGE_PULL_SECRET",
+        "BROWSING",
+        "RUN_CLAIM",
     )
 )
-#: They take every target from a document, or write one, and have no --encrypt-to.
+#: These commands take every target from a document, or write one, and have no --encrypt-to.
 _OF_DOCUMENTS = frozenset({"serve", "operator", "init"})
 #: Our prefix in any spelling, and the rest of the name.
 _LIKE_OURS = re.compile(r"(?:OPEN)?B[AO]{2}[-_]*B[ACKUP]{3,6}S?[-_]+(.+)")
@@ -40,16 +57,19 @@ _BARE_ENCRYPTION = re.compile(r"(?:(?:BAO|VAULT|BACKUP|VAULT_BACKUP)_)?ENCRYPT_T
 def warn_of_ignored_variables(
     command: click.Command, name: str, commands: Collection[str], arguments: Sequence[str]
 ) -> AbstractContextManager[None]:
-    """Warn of each variable that was probably meant for this command, which then runs in the context.
+    """Warn of each ignored variable that was probably meant for this command.
+
+    Run the command in the returned context, so that its result includes these warnings.
 
     Args:
         command: the top-level command that runs.
         name: its name.
-        commands: the names of all top-level commands. Each judges its own variables when it runs.
+        commands: the names of all top-level commands. Each checks its own variables when it runs.
         arguments: the command's arguments. A script may keep one of them in a variable of any name.
     """
     if isinstance(command, click.Group) and arguments and arguments[0] in command.commands:
-        command, name = command.commands[arguments[0]], f"{name} {arguments[0]}"
+        command = command.commands[arguments[0]]
+        name = f"{name} {arguments[0]}"
     warnings = [one_line(text) for text in _describe_ignored(command, name, commands, arguments, os.environ)]
     for warning in warnings:
         print_message(WARNING + warning)
@@ -63,23 +83,30 @@ def _describe_ignored(
     arguments: Sequence[str],
     environment: Mapping[str, str],
 ) -> Iterator[str]:
-    own = _variables_of(command)
+    """Yield a warning for each variable that seems meant for this command, but has no effect."""
+    supported = _variables_of(command)
     encrypts = any(option.name == "encrypt_to" for option in command.params)
     if name in _OF_DOCUMENTS and environment.get(ENCRYPT_TO):
         yield IGNORED_BESIDE_DOCUMENT
-    others = tuple(_prefix_of(other) for other in commands if other != name)
+    other_prefixes = tuple(_prefix_of(other) for other in commands if other != name)
     for variable, value in sorted(environment.items()):
-        if variable in own or variable in SHARED:
+        if variable in supported or variable in SHARED:
             if encrypts and variable.endswith("_ENCRYPT_TO") and not value:
                 yield f"{variable} is empty, so nothing is encrypted; set it to a public key, or unset it"
             continue
-        if variable.startswith(others) and not variable.startswith(_prefix_of(name)):
+        if variable.startswith(other_prefixes) and not variable.startswith(_prefix_of(name)):
             continue
-        meant = _meant(variable.upper(), own, _prefix_of(name), encrypts=encrypts or name in _OF_DOCUMENTS)
-        passed_on = any(value in (word, word.partition("=")[2]) for word in arguments)
+        suggestion = _meant(
+            variable.upper(), supported, _prefix_of(name), encrypts=encrypts or name in _OF_DOCUMENTS
+        )
+        is_argument = any(value in (word, word.partition("=")[2]) for word in arguments)
         # Kubernetes sets BAO_BACKUP_PORT=tcp://... for a Service of our name.
-        if meant and value and not (passed_on or value == environment.get(meant) or value[:6] == "tcp://"):
-            yield f"the variable {variable[:100]} is ignored; did you mean {meant}?"
+        if (
+            suggestion
+            and value
+            and not (is_argument or value == environment.get(suggestion) or value[:6] == "tcp://")
+        ):
+            yield f"the variable {variable[:100]} is ignored; did you mean {suggestion}?"
 
 
 def _prefix_of(command: str) -> str:
@@ -96,18 +123,18 @@ def _variables_of(command: click.Command) -> set[str]:
 
 
 def _meant(variable: str, own: Collection[str], prefix: str, *, encrypts: bool) -> str:
-    """The variable that this one resembles. Empty: none."""
-    found = _LIKE_OURS.fullmatch(variable)
-    if found is None:
+    """Return the supported variable that this one resembles, or "" if there is none."""
+    match = _LIKE_OURS.fullmatch(variable)
+    if match is None:
         return ENCRYPT_TO if encrypts and _BARE_ENCRYPTION.fullmatch(variable) else ""
     from difflib import get_close_matches
 
-    rest = found[1].replace("-", "_")
-    # People leave the command's name out, as in BAO_BACKUP_TRUSTED_KEY.
-    known = {name.removeprefix(prefix): name for name in own if name.startswith(prefix)}
-    known |= {name.removeprefix(PREFIX): name for name in (*own, *SHARED)}
-    if near := get_close_matches(rest, known, n=1, cutoff=0.8):
-        return known[near[0]]
-    if re.search("IDENTIT|PRIVATE|SECRET_KEY", rest):
+    suffix = match[1].replace("-", "_")
+    # Users often omit the command's name, as in BAO_BACKUP_TRUSTED_KEY.
+    candidates = {name.removeprefix(prefix): name for name in own if name.startswith(prefix)}
+    candidates |= {name.removeprefix(PREFIX): name for name in (*own, *SHARED)}
+    if closest := get_close_matches(suffix, candidates, n=1, cutoff=0.8):
+        return candidates[closest[0]]
+    if re.search("IDENTIT|PRIVATE|SECRET_KEY", suffix):
         return f"{PREFIX}IDENTITY"
-    return ENCRYPT_TO if _ABOUT_ENCRYPTION.search(rest.replace("MAX_AGE", "")) else ""
+    return ENCRYPT_TO if _ABOUT_ENCRYPTION.search(suffix.replace("MAX_AGE", "")) else ""

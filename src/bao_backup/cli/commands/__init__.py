@@ -1,4 +1,4 @@
-"""The commands: one module each, or a package where a command has several parts.
+"""The commands: one module each, grouped into packages by subject.
 
-Nothing is decided here. Start with `backup`.
+Nothing is decided here. `cli.command_table` maps each command to its module. Start with `backup`.
 """

@@ -104,9 +104,9 @@ def backup_command(  # noqa: PLR0913 - one for each option
     A backup appears in the store only when it is complete. SIGTERM stops the run cleanly.
     """
     hold_own_claim()
-    by_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
+    is_default_state = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
 
-    def adjusted(settings: RunSettings) -> RunSettings:
+    def apply_options(settings: RunSettings) -> RunSettings:
         return _of_class(with_trusted_keys(settings, source), trigger)
 
     def load() -> RunSettings | SlotRuns:
@@ -114,33 +114,35 @@ def backup_command(  # noqa: PLR0913 - one for each option
         if source.target is not None:
             from bao_backup.cli.selection.without_document import settings_of_target
 
-            return adjusted(settings_of_target(with_variable(source), server))
+            return apply_options(settings_of_target(with_variable(source), server))
         refuse_server_options(server)
         refuse_recipients(source)
         if source.config is None:  # a manager's run: the manager checks for restores
-            return adjusted(load_settings(None, source.cluster, source.secrets))
+            return apply_options(load_settings(None, source.cluster, source.secrets))
         from bao_backup.core.resolve.local import runs_of_slot
         from bao_backup.core.run.tasks import document_at
 
         with open_document(source.config, source.cluster) as document:
             secrets = secrets_beside(source.config, source.secrets)
             spec = document.spec.backup
-            named = source.target_name if spec and source.target_name in spec.fallback_names else ""
+            fallback_name = source.target_name if spec and source.target_name in spec.fallback_names else ""
             runs = runs_of_slot(
                 document_at(document, source.target_name),
                 secrets,
-                lambda each: adjusted(replace(each, trigger=Trigger.MANUAL, fallback=named)),
+                lambda settings: apply_options(
+                    replace(settings, trigger=Trigger.MANUAL, fallback=fallback_name)
+                ),
             )
-        _refuse_during_restore(runs.backups[PRIMARY], state, by_default=by_default)
+        _refuse_during_restore(runs.backups[PRIMARY], state, by_default=is_default_state)
         return runs._replace(copies={}) if source.target_name else runs
 
-    by_person = source.config is not None or source.target is not None
-    retry = retry_policy(RetryPolicy, wait) if wait is not None or by_person else None
+    is_standalone = source.config is not None or source.target is not None
+    retry = retry_policy(RetryPolicy, wait) if wait is not None or is_standalone else None
     targets = TargetLog(failed_copies())
     if not source.target_name:
         announce_targets(targets.names, targets.results)
     with reporter_for(quiet=quiet) as reporter:
-        done, error = run_backups(
+        run_result, error = run_backups(
             load,
             environment=os.environ,
             result_file=result,
@@ -148,18 +150,18 @@ def backup_command(  # noqa: PLR0913 - one for each option
             retry=retry,
             targets=targets,
         )
-    announce(done)
+    announce(run_result)
     if error is not None:
         print_error(error, verbose=invocation.verbose)
-    for expiry in done.expiries:
-        if is_due(expiry, None, done.finished):
-            print_message(f"warning: {expiry.describe(done.finished)}: {expiry.remedy}")
-    _answer(done, output)
-    return done.exit_code
+    for expiry in run_result.expiries:
+        if is_due(expiry, None, run_result.finished):
+            print_message(f"warning: {expiry.describe(run_result.finished)}: {expiry.remedy}")
+    _answer(run_result, output)
+    return run_result.exit_code
 
 
 def _of_class(settings: RunSettings, trigger: Trigger) -> RunSettings:
-    """The settings with the class of --class. Without one, a manager's run keeps its own."""
+    """Apply --class to the settings. Without that option, a manager's run keeps its own class."""
     if trigger is Trigger.MANUAL:
         return settings
     if settings.key:
@@ -172,22 +174,24 @@ def _refuse_during_restore(settings: RunSettings, state: Path, *, by_default: bo
     """Raise ConfigurationError while a restore into the cluster holds the lock in this state folder."""
     from bao_backup.adapters.local.restore_lock import RestoreLocks, RestoreTarget
 
-    overwritten = RestoreTarget(
+    restore_target = RestoreTarget(
         settings.namespace, settings.name, settings.bao.connection.addresses, by_name=True
     )
     try:
-        who = _who_restores(state, lambda: RestoreLocks(state, overwritten).under_way())
+        user = _who_restores(state, lambda: RestoreLocks(state, restore_target).under_way())
     except BaoBackupError as error:
         if not by_default:
             raise
         print_message(f"warning: cannot check whether a restore into the cluster is running: {error.why}")
         return
-    if who:
-        doing, why = f"back up {settings.namespace}/{settings.name}", f"{who} is restoring the cluster"
+    if user:
+        doing = f"back up {settings.namespace}/{settings.name}"
+        why = f"{user} is restoring the cluster"
         raise ConfigurationError(doing, why, hint="wait until the restore has finished")
 
 
 def _who_restores(state: Path, ask: Callable[[], str]) -> str:
+    """Call `read_lock` with a timeout. Raises ConfigurationError if the state directory hangs."""
     try:
         return within(FILE_SECONDS, ask)
     except TimeoutError as error:
@@ -201,7 +205,7 @@ def _answer(done: Result, output: str) -> None:
         if output == "json":
             print_json(done)
         elif done.succeeded:
-            took = duration_in_words(done.finished - done.started)
-            write_out(f"{done.key}\n{size_in_words(done.size)} in {took}, sha256 {done.sha256}")
+            duration = duration_in_words(done.finished - done.started)
+            write_out(f"{done.key}\n{size_in_words(done.size)} in {duration}, sha256 {done.sha256}")
     except BrokenPipeError:
         discard_output()

@@ -32,7 +32,7 @@ _COMMAND = "bao_backup.command"
 
 
 class _WithCommand(click.Command):
-    """The words after `--` are another program's, also where FILE|BACKUP is left out."""
+    """A command that passes the arguments after `--` to another program, even without FILE|BACKUP."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         end = args.index("--") if "--" in args else len(args)
@@ -56,11 +56,11 @@ def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -
 
     FILE|BACKUP is a local file or a stored backup. The default is "latest".
     """
-    given = click.get_current_context().meta[_COMMAND]
-    shell = shell_command(given, os.environ.get("SHELL", ""))
-    command = shell or given
+    user_command = click.get_current_context().meta[_COMMAND]
+    shell = shell_command(user_command, os.environ.get("SHELL", ""))
+    command = shell or user_command
     if shutil.which(command[0]) is None:
-        hint = "correct the command after --" if given else "correct SHELL, or add a command after --"
+        hint = "correct the command after --" if user_command else "correct SHELL, or add a command after --"
         raise ConfigurationError(f"run {command[0]}", "command not found", hint=hint)
     with ExitStack() as stack:
         stdin = None
@@ -72,8 +72,8 @@ def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -
         with opening.open(what) as opened:
             binary = binary_of(opened.named, server_binary)
             server = stack.enter_context(serve_backup(opened.source, opened.unsealed, binary))
-        for each in server.left_out:
-            print_message(f"warning: not loaded into this server: {printable(each)}")
+        for omitted in server.left_out:
+            print_message(f"warning: not loaded into this server: {printable(omitted)}")
         if shell and not opening.quiet:
             print_message(f"{server.release} is serving {printable(opened.named.name)}")
             print_message(
@@ -85,5 +85,6 @@ def browse_command(*, opening: Opening, what: str, server_binary: Path | None) -
 
 def _takes_the_input(keys: KeySource) -> bool:
     """Whether keys come from a pipe or a file at standard input."""
-    places = (*keys.unseal_keys, *(place for _, place in keys.namespaces), *map(str, keys.static_key))
-    return not {"-", "/dev/stdin"}.isdisjoint(places) and not sys.stdin.isatty()
+    namespace_files = (file for _, file in keys.namespaces)
+    files = (*keys.unseal_keys, *namespace_files, *map(str, keys.static_key))
+    return not {"-", "/dev/stdin"}.isdisjoint(files) and not sys.stdin.isatty()

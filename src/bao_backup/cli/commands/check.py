@@ -1,6 +1,6 @@
 """`bao-backup check`: tests a configuration from this machine, before the first scheduled backup.
 
-Prepares a check, from a configuration, the variables of a Job, or a target's URL.
+The settings come from a document, a Job's environment, or a target URL.
 """
 
 from __future__ import annotations
@@ -151,15 +151,15 @@ def check_command(
             why = "--kubernetes does not contact any target"
             hint = "omit --target-name; to have the operator check each target, set checkOnCreate"
             raise ConfigurationError("use --target-name with --kubernetes", why, hint=hint)
-        found: CheckReport = load("bao_backup.cli.commands.manager.check_kubernetes").check(
+        kubernetes_report: CheckReport = load("bao_backup.cli.commands.manager.check_kubernetes").check(
             manager, source.cluster
         )
-        _show(found, output)
+        _show(kubernetes_report, output)
         if not quiet:
-            _sum_up(found)
-        return found.exit_code
+            _sum_up(kubernetes_report)
+        return kubernetes_report.exit_code
     with reporter_for(quiet=quiet) as reporter:
-        (report, error), ended = run_task(
+        (report, error), run_result = run_task(
             CHECK,
             lambda: plan_check(source, server, wait)._replace(
                 identities=identities_in(source.identity_files)
@@ -168,7 +168,7 @@ def check_command(
             result_file=result,
             reporter=reporter,
         )
-    announce(ended)
+    announce(run_result)
     _show(report, output)
     if error is not None:
         raise error
@@ -180,55 +180,64 @@ def check_command(
 
 
 def _means_kubernetes(source: ClusterSelection) -> bool:
-    """Whether to check Kubernetes. Its variable alone yields to a configuration, a target or a Job."""
-    given_as = click.get_current_context().get_parameter_source
-    typed = {
-        name for name in (*_OF_KUBERNETES, *_OF_THIS_MACHINE) if given_as(name) is ParameterSource.COMMANDLINE
+    """Whether to check Kubernetes instead of the server and the store.
+
+    If only the environment enables --kubernetes, a configuration, a target or a Job's settings take
+    precedence.
+    """
+    parameter_source = click.get_current_context().get_parameter_source
+    explicit = {
+        name
+        for name in (*_OF_KUBERNETES, *_OF_THIS_MACHINE)
+        if parameter_source(name) is ParameterSource.COMMANDLINE
     }
-    if not typed & _OF_KUBERNETES:
+    if not explicit & _OF_KUBERNETES:
         return source.config is None and source.target is None and VARIABLE not in os.environ
-    if others := sorted(typed & _OF_THIS_MACHINE):
-        why = f"--{others[0]} is for checking the server and the store, but --kubernetes only reads documents"
+    if local := sorted(explicit & _OF_THIS_MACHINE):
+        why = f"--{local[0]} is for checking the server and the store, but --kubernetes only reads documents"
         raise ConfigurationError("run the check", why, hint="omit one of the two options")
     return True
 
 
 def _sum_up(report: CheckReport) -> None:
     counts = Counter(line.state for line in report.lines)
-    named = {LineState.NOT_PERMITTED: "not permitted", LineState.WARNING: "with a warning"}
-    shown = (state for state in LineState if counts[state] or state is not LineState.WARNING)
-    print_message(", ".join(f"{counts[state]} {named.get(state, state.lower())}" for state in shown))
+    labels = {LineState.NOT_PERMITTED: "not permitted", LineState.WARNING: "with a warning"}
+    shown_states = (state for state in LineState if counts[state] or state is not LineState.WARNING)
+    print_message(", ".join(f"{counts[state]} {labels.get(state, state.lower())}" for state in shown_states))
     for line in report.failed[:1]:
         print_message(f"to fix {line.name}: {line.remedy}")
 
 
 def _warn_of_unreadable_files(source: ClusterSelection) -> None:
-    """Root can read everything, so its check says nothing about the service that will run the backups."""
+    """Warn if the service's user cannot read the configuration or the secrets.
+
+    Root can read everything, so a check run as root would not show that.
+    """
     if source.config is None or not (source.config.is_file() or source.config.is_dir()):
         return
-    for top in (source.config, Path(secrets_beside(source.config, source.secrets))):
-        if found := find_unreadable(top):
-            path, reader = found
-            repair = reader.repair_command(top)
+    for root in (source.config, Path(secrets_beside(source.config, source.secrets))):
+        if unreadable := find_unreadable(root):
+            path, reader = unreadable
+            repair = reader.repair_command(root)
             print_message(one_line(f"warning: {reader.name} cannot read {path}; as root, run {repair}"))
             return
 
 
 def _warn_of_silence(source: ClusterSelection, notify: NotifyOptions, *, quiet: bool) -> None:
-    """Name the receivers, and warn of wrong or missing ones. A manager's own check does not know them."""
+    """List the receivers, and warn of invalid or missing ones. Skipped in a manager's own check."""
     if source.config is None and source.target is None:
         return
     secrets = secrets_beside(source.config, source.secrets) if source.config else None
-    kinds = []
+    descriptions = []
     for name, receiver in notify.receivers(secrets).read().items():
         if isinstance(receiver, BaoBackupError):
             print_message(f"warning: {receiver.message}")
         else:
-            kinds.append(f"{name} ({receiver.role})")
+            descriptions.append(f"{name} ({receiver.role})")
     if quiet:
         return
-    if kinds:
-        print_message(f"notifications go to: {', '.join(kinds)}")
+    if descriptions:
+        print_message(f"notifications go to: {', '.join(descriptions)}")
     else:
         remedy = "pass --notify or --notify-file to backup or serve"
         if secrets:
@@ -257,7 +266,7 @@ def _show(report: CheckReport, output: str) -> None:
 
 
 def _rows(report: CheckReport) -> Iterator[tuple[str, str, str]]:
-    """One row for each line, followed by its remedy."""
+    """Yield one row for each line of the report, and another for its remedy."""
     for line in report.lines:
         yield line.name, line.state, line.words
         if line.remedy:
@@ -292,19 +301,19 @@ def plan_check(source: ClusterSelection, server: ServerOptions, leader_wait: flo
         run=with_trusted_keys(settings, source),
         leader_wait=leader_wait,
     )
-    others = _other_recipients(source)
-    order = replace(
+    other_recipients = _other_recipients(source)
+    request = replace(
         prepared.order,
         schedule=schedule,
         suspended=suspended,
-        other_recipients=others,
+        other_recipients=other_recipients,
         is_primary=source.target_name in {None, PRIMARY},
     )
-    return prepared._replace(order=order)
+    return prepared._replace(order=request)
 
 
 def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
-    """The recipients of the document's other targets: one command line has the identities for all of them."""
+    """Return the recipients of the document's other targets, since --identity covers all targets."""
     if source.config is None or not source.identity_files:
         return {}
     with open_document(source.config, source.cluster) as document:
@@ -316,13 +325,14 @@ def _other_recipients(source: ClusterSelection) -> dict[str, tuple[str, ...]]:
 
 
 def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: float) -> PreparedCheck:
-    """Check the target, and the server from the options or the usual variables, if there is one."""
+    """Prepare a check of --target, and of the server if the options or the environment name one."""
     server = find_server(options)
     source = with_real_target(source, writes=True)
     target = open_target(source)
     namespace, name = cluster_of_target(source)
-    for setting, value, origin in server.sources if server is not None else ():
-        print_message(f"{setting}: {value}, from {origin}")
+    if server is not None:
+        for setting, value, origin in server.sources:
+            print_message(f"{setting}: {value}, from {origin}")
     prefix = cluster_prefix(target.path_prefix, namespace, name)
     location = BackupLocation(target=target.target, credentials=target.credentials, prefix=prefix)
     bao = server.settings if server is not None else None
@@ -331,10 +341,10 @@ def _of_target(source: ClusterSelection, options: ServerOptions, leader_wait: fl
 
 
 def _configured(source: ClusterSelection) -> tuple[RunSettings, Schedule | None, bool]:
-    """A run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
+    """Return a run's settings, its schedule, and whether that is suspended. A Job has no schedule."""
     if source.config is None:
         return load_settings(None, source.cluster, source.secrets), None, False
-    with open_document(source.config, source.cluster) as whole:
-        document = document_at(whole, source.target_name)
+    with open_document(source.config, source.cluster) as full_document:
+        document = document_at(full_document, source.target_name)
         settings = settings_from_document(document, secrets_beside(source.config, source.secrets))
     return settings, document.schedule, document.spec.backup is not None and document.spec.backup.suspend

@@ -21,7 +21,7 @@ def completion_command(*, shell: str) -> None:
     """Print the completion script for bash, zsh or fish."""
     from bao_backup.cli.program import COMPLETE, NAME, program
 
-    kind = get_completion_class(shell)
-    if kind is None:
+    completion_class = get_completion_class(shell)
+    if completion_class is None:
         raise click.UsageError(f"there is no completion for {shell}")
-    write_out(kind(program, {}, NAME, COMPLETE).source())
+    write_out(completion_class(program, {}, NAME, COMPLETE).source())

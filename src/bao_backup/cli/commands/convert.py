@@ -71,8 +71,8 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
     check_new_file(file, overwrite=False)
     for address in addresses:
         check_address(address)
-    shell = (os.environ.get("BAO_ADDR") or os.environ.get("VAULT_ADDR") or "").split()
-    conversion = convert(_read(configuration), name, addresses, tuple(shell))
+    environment_addresses = (os.environ.get("BAO_ADDR") or os.environ.get("VAULT_ADDR") or "").split()
+    conversion = convert(_read(configuration), name, addresses, tuple(environment_addresses))
     _write_secrets(conversion, file.parent / "secrets", configuration.parent)
     text = _HEAD.format(old=one_line(configuration.name)) + _marked_documents(conversion)
     with new_file(file, overwrite=False) as (out, _):
@@ -91,30 +91,31 @@ def convert_command(*, configuration: Path, file: Path, name: str, addresses: tu
 
 def _destination_of(cluster: OpenBaoCluster) -> str:
     assert cluster.spec.backup is not None  # noqa: S101 - every converted document has it
-    names = cluster.metadata
+    metadata = cluster.metadata
     backup = cluster.spec.backup
     url = " and ".join(format_target_url(backup.at(name).target) for name in backup.target_names)
-    return f"backups of {names.name} go to {url}, into the folder {names.namespace}/{names.name}"
+    return f"backups of {metadata.name} go to {url}, into the folder {metadata.namespace}/{metadata.name}"
 
 
 def _marked_documents(conversion: Conversion) -> str:
-    """The documents as YAML, with each note as a comment above the line that it concerns."""
+    """Render the documents as YAML, with each note as a comment above the line that it concerns."""
     texts = []
     for number, document in enumerate(conversion.documents):
         text = yaml.safe_dump(document, sort_keys=False, width=1000)
-        lines, root = text.splitlines(keepends=True), next(yaml.compose_all(text, yaml.SafeLoader))
+        lines = text.splitlines(keepends=True)
+        root = next(yaml.compose_all(text, yaml.SafeLoader))
         comments = [""] * len(lines)
         for mark in conversion.marks:
             if mark.document in (None, number) and (mark.field or number == 0):
-                at = find_node(root, mark.field)[0] - 1
-                indent = " " * (len(lines[at]) - len(lines[at].lstrip()))
-                comments[at] += f"{indent}# CHECK: {one_line(mark.message)}\n"
+                index = find_node(root, mark.field)[0] - 1
+                indent = " " * (len(lines[index]) - len(lines[index].lstrip()))
+                comments[index] += f"{indent}# CHECK: {one_line(mark.message)}\n"
         texts += ["".join(comment + line for comment, line in zip(comments, lines, strict=True))]
     return "---\n".join(texts)
 
 
 def _read(configuration: Path) -> Mapping[str, Any]:
-    """The decoded configuration, in JSON, YAML or TOML. Raises ConfigurationError."""
+    """Read a configuration in JSON, YAML or TOML. Raises ConfigurationError."""
     if configuration.suffix == ".toml":
         doing = f"read {configuration}"
         try:
@@ -131,7 +132,7 @@ def _read(configuration: Path) -> Mapping[str, Any]:
 
 
 def _write_secrets(conversion: Conversion, folder: Path, old: Path) -> None:
-    """Write each secret into a file of its own. Adds a note for each that is missing or not from the file."""
+    """Write each secret to its own file. Add a note if it is missing, or copied from a variable or file."""
     for secret, values in conversion.secrets.items():
         for key, value in values.items():
             file = folder / secret / key
@@ -148,7 +149,7 @@ def _write_secrets(conversion: Conversion, folder: Path, old: Path) -> None:
 
 
 def _find(value: SecretValue, old: Path) -> tuple[str, str]:
-    """The value of a secret, or why it is not known."""
+    """Return a secret's value, and the hint to show if that value is empty."""
     if value.variable:
         return os.environ.get(value.variable, ""), f"write the value of {value.variable} into it"
     if value.file:
@@ -161,7 +162,7 @@ def _find(value: SecretValue, old: Path) -> tuple[str, str]:
 
 
 def _write_secret(file: Path, text: str) -> None:
-    """Write a file that only its owner may read. One with another content stays, and is an error."""
+    """Write a file that only its owner can read. Fail if it already exists with different content."""
     content = f"{text.strip()}\n".encode()
     try:
         file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)

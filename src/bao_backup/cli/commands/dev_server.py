@@ -1,4 +1,4 @@
-"""`bao-backup dev-server`: a development server for first trials."""
+"""`bao-backup dev-server`: a development server for trying out bao-backup."""
 
 from __future__ import annotations
 

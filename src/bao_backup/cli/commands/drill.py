@@ -1,4 +1,4 @@
-"""`bao-backup drill`: restores a backup into an isolated server, and proves that it serves the data."""
+"""`bao-backup drill`: restores a backup into an isolated server, and verifies that it serves the data."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ def drill_command(
     The server binary, keys and canaries default to those in the document's `restoreTest`.
     """
     with reporter_for(quiet=quiet) as reporter:
-        done, ended = run_task(
+        drill_result, run_result = run_task(
             DRILL,
             lambda: options.order(find_snapshot(what, source), reporter),
             seconds=lambda: seconds_of(timeout),
@@ -75,11 +75,11 @@ def drill_command(
             result_file=result,
             reporter=reporter,
         )
-    announce(ended)
+    announce(run_result)
     if output == "json":
-        print_json(done)
+        print_json(drill_result)
     else:
-        _print(done)
+        _print(drill_result)
 
 
 def _print(result: DrillResult) -> None:
@@ -92,7 +92,7 @@ def _print(result: DrillResult) -> None:
             ("records", _records_in_words(result)),
             ("mounts", f"{result.mounts_answered} of {result.mounts} responded" if result.mounts else ""),
             ("canaries", ", ".join(result.canaries)),
-            *(("not checked", each) for each in result.not_checked),
+            *(("not checked", subject) for subject in result.not_checked),
             *((f"{step.seconds:.1f} s", step_label(step.name)) for step in result.steps),
             ("recovery time", f"{result.recovery_seconds:.1f} s"),
         )
@@ -100,7 +100,10 @@ def _print(result: DrillResult) -> None:
 
 
 def _records_in_words(result: DrillResult) -> str:
-    """Only the server itself can have changed records: nobody else reaches it, and a loss fails the drill."""
+    """Describe how many records are unchanged after the drill.
+
+    Only the server itself can have changed any: nothing else can reach it, and a loss fails the drill.
+    """
     if not result.records:
         return ""
     if result.records_held == result.records:

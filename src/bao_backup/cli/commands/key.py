@@ -39,10 +39,10 @@ def generate_command(*, name: Path, output: str) -> None:
     """
     pair = generate_key()
     _write(name.with_name(f"{name.name}.key"), pair.private, 0o600)
-    public = name.with_name(f"{name.name}.pub")
-    _write(public, pair.public, 0o644)
+    public_file = name.with_name(f"{name.name}.pub")
+    _write(public_file, pair.public, 0o644)
     print_message(
-        f"key {pair.key_id}: add this line to spec.backup.trustedKeys, or pass {public} to --trusted-key"
+        f"key {pair.key_id}: add this line to spec.backup.trustedKeys, or pass {public_file} to --trusted-key"
     )
     line = pair.public.decode().splitlines()[1]
     print_result(output, line, {"keyId": pair.key_id, "publicKey": line})

@@ -1,4 +1,4 @@
-"""`bao-backup notify test`: sends a trial message to each receiver."""
+"""`bao-backup notify test`: sends a test message to each receiver."""
 
 from __future__ import annotations
 
@@ -63,9 +63,11 @@ def trial_command(
         raise ConfigurationError(
             "send a test message", why, hint="correct the name, or omit it to test all receivers"
         )
-    rows, errors = [], []
+    rows = []
+    errors = []
     for name in dict.fromkeys(names or receivers):
-        receiver, kind = receivers[name], ""
+        receiver = receivers[name]
+        kind = ""
         try:
             if isinstance(receiver, BaoBackupError):
                 raise receiver
@@ -84,7 +86,7 @@ def trial_command(
     else:
         print_table(
             ("RECEIVER", "STATE", "KIND", "WHY"),
-            [(n, state, kind or "-", why) for n, kind, state, why in rows],
+            [(name, state, kind or "-", why) for name, kind, state, why in rows],
             text="WHY",
         )
     return max(map(print_error, errors), default=0)

@@ -143,7 +143,7 @@ def operator_command(
     **options: Any,
 ) -> None:
     """Run scheduled backups as Kubernetes Jobs."""
-    operating = load("bao_backup.managers.operator")
+    operator_module = load("bao_backup.managers.operator")
     from bao_backup.adapters.kubernetes.api.connection import connect, own_namespace
     from bao_backup.adapters.kubernetes.runtime.ledger import LedgerConfigMap
     from bao_backup.cli.remedies import RemedyCompleter
@@ -151,14 +151,15 @@ def operator_command(
     from bao_backup.managers.page import RememberingLog, StatusPage
 
     with_page = is_loopback(listen) if page is None else page
-    log = (RememberingLog if with_page else LineLog)(log_format, verbose=verbose)
+    log_class = RememberingLog if with_page else LineLog
+    log = log_class(log_format, verbose=verbose)
 
     receivers = options["notify"].for_manager()
-    home = options["lease_namespace"] or own_namespace()
-    ledger = options["notify_config_map"] or f"{options['lease_name']}-notifications"
+    lease_namespace = options["lease_namespace"] or own_namespace()
+    ledger_name = options["notify_config_map"] or f"{options['lease_name']}-notifications"
 
     async def manage() -> None:
-        manager = operating.KubernetesManager(
+        manager = operator_module.KubernetesManager(
             await connect(kubeconfig, kube_context),
             namespaces=namespaces,
             options=_job_options(options),
@@ -179,12 +180,14 @@ def operator_command(
             page=status_page,
         ) as address:
             log.write(f"{'status page, ' if status_page else ''}probes and metrics on http://{address}")
-            source = f"the operator {home}/{options['lease_name']}"
+            source = f"the operator {lease_namespace}/{options['lease_name']}"
             notifications = Notifications(receivers, source, manager.health, manager.alive, log)
             # Each page of a list has thousands of short-lived objects, which would start full collections.
             gc.freeze()
             gc.set_threshold(20_000)
-            await manager.run(lambda api: notifications.sending(LedgerConfigMap(api, home, ledger)))
+            await manager.run(
+                lambda api: notifications.sending(LedgerConfigMap(api, lease_namespace, ledger_name))
+            )
 
     asyncio.run(manage())
 

@@ -1,4 +1,4 @@
-"""`bao-backup policy`: prints the least rights in the store and the server, ready to paste."""
+"""`bao-backup policy`: prints least-privilege permissions for the store and the server."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Examples:
 @click.option(
     "--for",
     "purpose",
-    type=click.Choice([each.value for each in Purpose]),
+    type=click.Choice([purpose.value for purpose in Purpose]),
     default=Purpose.BACKUP.value,
     show_default=True,
     help="What the permissions are for. backup also verifies and prunes, copy writes to a secondary target,"
@@ -69,7 +69,7 @@ def policy_command(
     purpose: str,
     target_name: str | None,
     output: str,
-    **given: Any,
+    **overrides: Any,
 ) -> None:
     """Print least-privilege permissions for the store, and for OpenBao or Vault.
 
@@ -79,14 +79,15 @@ def policy_command(
     The command changes nothing. Review the script, fill in its placeholders, and run it. Restores have their
     own role (--for restore), so the login for backups cannot restore.
     """
-    asked = _policy_request(config, cluster, secrets, Purpose(purpose), target_name)
-    asked = replace(asked, **{name: value for name, value in given.items() if value})
-    chosen = [
-        each
-        for each in SUBJECTS
-        if each in subjects or (not subjects and not (asked.target_name and each == "server"))
-    ]
-    sheets = tuple(SUBJECTS[each](asked) for each in chosen)
+    request = _policy_request(config, cluster, secrets, Purpose(purpose), target_name)
+    request = replace(request, **{name: value for name, value in overrides.items() if value})
+    if subjects:
+        selected = [subject for subject in SUBJECTS if subject in subjects]
+    elif request.target_name:
+        selected = [subject for subject in SUBJECTS if subject != "server"]
+    else:
+        selected = list(SUBJECTS)
+    sheets = tuple(SUBJECTS[subject](request) for subject in selected)
     if output == "json":
         print_json({sheet.subject: to_value(sheet) for sheet in sheets})
     else:
@@ -96,19 +97,19 @@ def policy_command(
 def _policy_request(
     config: Path | None, cluster: str | None, secrets: Path | None, purpose: Purpose, target: str | None
 ) -> PolicyRequest:
-    """The request from the document, even an incomplete one, or else from the environment."""
+    """Build the request from the document, even an incomplete one, or else from the environment."""
     from bao_backup.cli.selection.cluster import load_settings, open_document
     from bao_backup.core.policies.from_document import request_of_document, request_of_run, request_of_target
 
     if config is not None:
         with open_document(config, cluster) as document:
-            accounts, backup = _accounts(document.metadata.name), document.spec.backup
+            accounts = _accounts(document.metadata.name)
+            backup = document.spec.backup
             if target:
                 return request_of_target(document, target, purpose, accounts)
-            for each in backup.secondary_targets if backup else ():
-                print_message(
-                    f"the target {each.name} needs its own permissions: add --target-name {each.name}"
-                )
+            for secondary in backup.secondary_targets if backup else ():
+                name = secondary.name
+                print_message(f"the target {name} needs its own permissions: add --target-name {name}")
             return request_of_document(document, purpose, accounts)
     if target:
         raise ConfigurationError(

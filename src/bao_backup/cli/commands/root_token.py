@@ -1,4 +1,4 @@
-"""`bao-backup root-token`: makes a root token when no login works any more."""
+"""`bao-backup root-token`: generates a root token when no login works any more."""
 
 from __future__ import annotations
 
@@ -46,27 +46,27 @@ def root_token_command(*, server: ServerOptions, cancel_open: bool, output: str,
     """
     from bao_backup.adapters.openbao import HttpBao
     from bao_backup.adapters.openbao.root_token import RootTokenMaker
-    from bao_backup.executor.keys.shares import ask_share as ask_hidden_share
+    from bao_backup.executor.keys.shares import ask_share
 
     auth = Auth(method=AuthMethod.TOKEN)  # no login is configured
     settings = ServerAccess(connection=require_connection(server, os.environ), auth=auth)
-    typed = is_terminal()
-    given = [] if typed else list(read_shares(read_key_files(None), recovery=True))
-    with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
+    interactive = is_terminal()
+    piped_shares = [] if interactive else list(read_shares(read_key_files(None), recovery=True))
+    with stopped_by_signals() as cancellation, reporter_for(quiet=quiet) as reporter:
 
-        def ask_share(number: int, required: int) -> bytes:
-            if not typed:
-                if not given:
+        def next_share(number: int, required: int) -> bytes:
+            if not interactive:
+                if not piped_shares:
                     why = f"the server requires {required} keys, but the input had {number - 1}"
                     raise KeysUnusableError("generate a root token", why, hint="enter one key per line")
-                return given.pop(0)
+                return piped_shares.pop(0)
             with reporter.aside():
-                return ask_hidden_share(f"Unseal key {number} of {required}", stop)
+                return ask_share(f"Unseal key {number} of {required}", cancellation)
 
         leader = HttpBao(settings).find_leader()
         reporter.report(f"the leader is {leader.address}")
         try:
-            token = RootTokenMaker(leader, settings, cancel_open=cancel_open).make(ask_share)
+            token = RootTokenMaker(leader, settings, cancel_open=cancel_open).make(next_share)
         except InterruptedRunError as error:
             hint = "no token was generated; run the command again"
             raise InterruptedRunError(

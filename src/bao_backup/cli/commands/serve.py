@@ -110,7 +110,8 @@ def serve_command(  # noqa: PLR0913 - one for each option
     manager.health.complete = RemedyCompleter.of_manager(selection)
     publish_options(state, selection)
     status_page = None
-    if is_loopback(listen) if page is None else page:
+    with_page = is_loopback(listen) if page is None else page
+    if with_page:
         from bao_backup.managers.page import StatusPage, stored_events
 
         options = [word for option in paths.items() for word in option]

@@ -1,4 +1,4 @@
-"""Describes options for people, without click's names for types and its notation for ranges."""
+"""Describes options in plain language, without click's type names and range notation."""
 
 from __future__ import annotations
 
@@ -30,16 +30,16 @@ class OptionHelp(NamedTuple):
 
 
 def describe_option(option: click.Option, context: click.Context) -> OptionHelp:
-    """The entry of an option."""
+    """Build the help entry of an option."""
     name = next((name for name in option.opts if name.startswith("--")), option.opts[0])
     usage = ", ".join(sorted(option.opts, key=lambda name: name.startswith("--")))
     usage = " / ".join([usage, *option.secondary_opts])
     if not option.is_flag:
         usage += f" {_placeholder(option, name, context)}"
     sentences = [" ".join((option.help or "").split())]
-    kind = option.type
-    if isinstance(kind, click.IntRange | click.FloatRange) and kind.max is not None:
-        sentences.append(f"At most {_format_value(kind, kind.max)}.")
+    param_type = option.type
+    if isinstance(param_type, click.IntRange | click.FloatRange) and param_type.max is not None:
+        sentences.append(f"At most {_format_value(param_type, param_type.max)}.")
     if option.show_default:
         sentences.append(f"Default: {_default_of(option, context)}.")
     if option.required:
@@ -48,27 +48,29 @@ def describe_option(option: click.Option, context: click.Context) -> OptionHelp:
 
 
 def with_plain_range(message: str, kind: click.ParamType[Any]) -> str:
-    """Reword click's complaint about a number. Any other message stays as it is."""
-    found = _WRONG_NUMBER.fullmatch(message)
-    if found is None or not isinstance(kind, click.IntRange | click.FloatRange):
+    """Reword click's error for an invalid number. Return any other message unchanged."""
+    match = _WRONG_NUMBER.fullmatch(message)
+    if match is None or not isinstance(kind, click.IntRange | click.FloatRange):
         return message
-    value = found["text"] or found["number"]
-    if found["number"] and _is_duration(kind):
+    value = match["text"] or match["number"]
+    if match["number"] and _is_duration(kind):
         value = f"{float(value):g}s"
     return f"expected {_describe_range(kind)}, got {value}."
 
 
 def _describe_range(kind: click.IntRange | click.FloatRange) -> str:
-    """The values that the type accepts: "a whole number from 1 to 200"."""
-    what = "a duration" if _is_duration(kind) else "a whole number"
-    low, high = (None if bound is None else _format_value(kind, bound) for bound in (kind.min, kind.max))
+    """Describe the values that the type accepts: "a whole number from 1 to 200"."""
+    noun = "a duration" if _is_duration(kind) else "a whole number"
+    low = None if kind.min is None else _format_value(kind, kind.min)
+    high = None if kind.max is None else _format_value(kind, kind.max)
     if low and high and not kind.min_open and not kind.max_open:
-        return f"{what} from {low} to {high}"
-    bounds = [
-        *([f"{'more than' if kind.min_open else 'at least'} {low}"] if low else []),
-        *([f"{'less than' if kind.max_open else 'at most'} {high}"] if high else []),
-    ]
-    return f"{what} of {' and '.join(bounds)}" if bounds else what
+        return f"{noun} from {low} to {high}"
+    bounds = []
+    if low:
+        bounds.append(f"{'more than' if kind.min_open else 'at least'} {low}")
+    if high:
+        bounds.append(f"{'less than' if kind.max_open else 'at most'} {high}")
+    return f"{noun} of {' and '.join(bounds)}" if bounds else noun
 
 
 def _placeholder(option: click.Option, name: str, context: click.Context) -> str:

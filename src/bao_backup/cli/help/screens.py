@@ -1,11 +1,10 @@
 """Prints the help of a command: one screen for `-h`, and everything for `--help`.
 
-Splits a command's epilog into its examples and its notes.
+`COMMON_OPTIONS` selects the options of the short help, and `SECTIONS` groups those of the full help.
 
-An epilog starts with "Examples:". An example is an indented command, and a backslash continues it on the next
-line. Unindented lines introduce the examples below them. Whatever follows the last example is a note.
-
-Which options the short help shows, and under which title the full help lists each option.
+Examples and notes come from the command's epilog, which starts with "Examples:". An example is an indented
+command, and a backslash continues it on the next line. Unindented lines introduce the examples below them.
+Whatever follows the last example is a note.
 """
 
 from __future__ import annotations
@@ -107,27 +106,30 @@ _SHORT_HELP = click.Option(
 
 
 def add_help(command: click.Command) -> None:
-    """Give this command, and those below it, both kinds of help. May be repeated."""
-    for below in command.commands.values() if isinstance(command, click.Group) else ():
-        add_help(below)
+    """Add the short and the full help to this command and its subcommands. Idempotent."""
+    if isinstance(command, click.Group):
+        for subcommand in command.commands.values():
+            add_help(subcommand)
     # As with click's --help, the option stays out of `params`, so that it gets no variable.
     command.get_params = partial(_with_short_help, command)  # type: ignore[method-assign]
     command.format_help = _format_full_help  # type: ignore[method-assign,assignment]
 
 
 def short_help(context: click.Context) -> str:
-    """The purpose, the first examples, and the common options or subcommands."""
+    """Return the text for `-h`: the summary, the first examples, and the common options or subcommands."""
     command = context.command
-    head, tail = context.make_formatter(), context.make_formatter()
+    head = context.make_formatter()
+    tail = context.make_formatter()
     _write_purpose(context, head)
     if isinstance(command, click.Group):
         _write_commands(command, context, tail, common_only=True)
-        rest = f"Run '{context.command_path} COMMAND -h' for one command. --help shows everything."
+        footer = f"Run '{context.command_path} COMMAND -h' for one command. --help shows everything."
     else:
         _write_list(tail, "Common options", ((entry.usage, entry.summary) for entry in _common(context)))
-        rest = f"Run '{context.command_path} --help' for all options, examples and details."
+        footer = f"Run '{context.command_path} --help' for all options, examples and details."
     before = [*head.getvalue().splitlines(), "", "Examples:"]
-    after = [*(["", *tail.getvalue().splitlines()] if tail.buffer else []), "", rest]
+    after = ["", *tail.getvalue().splitlines()] if tail.buffer else []
+    after += ["", footer]
     examples = Epilog.parse(command.epilog).first_examples(SCREEN_LINES - len(before) - len(after))
     return "\n".join([*before, *examples, *after])
 
@@ -190,12 +192,13 @@ def _write_list(formatter: click.HelpFormatter, title: str, rows: Iterable[tuple
 
 
 def _write_row(formatter: click.HelpFormatter, name: str, text: str, width: int) -> None:
-    """Unlike click's lists, this breaks no option's name at a hyphen."""
-    first, indent = f"  {name:<{width}}  ", " " * (width + 4)
+    """Write a name and its wrapped text. Unlike click, never break an option's name at a hyphen."""
+    first_indent = f"  {name:<{width}}  "
+    indent = " " * (width + 4)
     if len(name) > width:
         formatter.write(f"  {name}\n")
-        first = indent
-    formatter.write(_fill(text, formatter.width, first, indent) + "\n")
+        first_indent = indent
+    formatter.write(_fill(text, formatter.width, first_indent, indent) + "\n")
 
 
 def _fill(text: str, width: int, first: str = "", indent: str = "") -> str:
@@ -214,7 +217,7 @@ def _paragraphs_of(command: click.Command) -> list[str]:
 
 
 def _entries(context: click.Context) -> list[OptionHelp]:
-    """All options of the command. An alias follows the option that it stands for, or leads the list."""
+    """Return the help entries of all visible options. An alias follows its option, or comes first."""
     options = (option for option in context.command.get_params(context) if isinstance(option, click.Option))
     entries = [describe_option(option, context) for option in options if not option.hidden]
     for alias, (option, text) in describe_aliases(context.command).items():
@@ -247,7 +250,10 @@ class Epilog(NamedTuple):
         return cls(text[:end].strip("\n"), text[end:].strip("\n"))
 
     def first_examples(self, max_lines: int) -> list[str]:
-        """The leading examples that need no introduction and fit into `max_lines`. At least one."""
+        """Return the lines of the leading examples that need no introduction and fit in `max_lines`.
+
+        The first example is always included.
+        """
         block = _INDENTED_BLOCK.search(self.examples + "\n")
         lines: list[str] = []
         for example in _COMMAND.findall(block[0] if block else ""):

@@ -1,4 +1,4 @@
-"""Runs a command once for each target of the document, and joins its answers."""
+"""Runs a command once for each target of the document, and merges the output."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import UTC, datetime
+from pathlib import Path
 from typing import Any
 
 import msgspec
@@ -24,24 +25,27 @@ from bao_backup.terminal.output import collecting_json, print_error, print_json,
 from bao_backup.terminal.warnings import collected_warnings, warnings_about
 
 Command = Callable[..., Any]
-#: Whether the command with these options is for a secondary target, which has this configuration.
+#: Decides from a command's options and a secondary target's spec whether the command covers that target.
 Applies = Callable[[Mapping[str, Any], BackupSpec], bool]
 
 
-def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[Command], Command]:
-    """Decorate a command that takes `source` and `output`, directly above its function.
+def each_target(applies: Applies = lambda _options, _spec: True) -> Callable[[Command], Command]:
+    """Return a decorator that runs a command for the primary target and each applicable secondary one.
 
-    Its JSON keeps its form. The exit code and the result are those of the first target that failed.
+    Apply it directly above the function, which must take `source` and `output`. The JSON output keeps its
+    shape. The exit code and the result are those of the first target that failed.
     """
 
     def decorate(command: Command) -> Command:
         @functools.wraps(command)
         def run(*arguments: Any, source: ClusterSelection, **options: Any) -> Any:
-            names = _read_names(source, lambda there: applies(options, there))
-            once = functools.partial(command, *arguments)
+            names = _read_names(source, lambda spec: applies(options, spec))
+            run_once = functools.partial(command, *arguments)
             if names == []:
                 announce_targets([PRIMARY])
-            return _run_each(once, source, options, names) if names else once(source=source, **options)
+            return (
+                _run_each(run_once, source, options, names) if names else run_once(source=source, **options)
+            )
 
         return run
 
@@ -49,14 +53,14 @@ def each_target(applies: Applies = lambda _options, _there: True) -> Callable[[C
 
 
 def secondary_names(
-    source: ClusterSelection, applies: Callable[[BackupSpec], bool] = lambda _there: True
+    source: ClusterSelection, applies: Callable[[BackupSpec], bool] = lambda _spec: True
 ) -> list[str]:
-    """The secondary targets that a command covers: none if its options pick one target."""
+    """Return the secondary targets that a command covers: none if its options select one target."""
     return _read_names(source, applies) or []
 
 
 def _read_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool]) -> list[str] | None:
-    """As `secondary_names`, but None unless a document was read."""
+    """Like `secondary_target_names`, but return None if no document was read."""
     config = source.config
     if config is None or source.target is not None or source.target_name:
         return None
@@ -64,7 +68,9 @@ def _read_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool])
     def read() -> list[str]:
         with open_document(config, source.cluster) as document:
             backup = document.spec.backup
-            return [t.name for t in backup.secondary_targets if applies(backup.at(t.name))] if backup else []
+            if backup is None:
+                return []
+            return [target.name for target in backup.secondary_targets if applies(backup.at(target.name))]
 
     # The command reports a document that cannot be read.
     with suppress(BaoBackupError, TimeoutError):
@@ -73,46 +79,64 @@ def _read_names(source: ClusterSelection, applies: Callable[[BackupSpec], bool])
 
 
 def _run_each(command: Command, source: ClusterSelection, options: dict[str, Any], names: list[str]) -> int:
-    answers: dict[str, Any] = {}
+    """Run the command for the primary target and for `names`. Return the first non-zero exit code, or 0."""
+    outputs: dict[str, Any] = {}
     results: dict[str, Result] = {}
     announce_targets([PRIMARY, *names], results)
-    first_code, first_result, result_file = 0, None, options.get("result")
+    first_code = 0
+    first_result = None
+    result_file = options.get("result")
     for name in (PRIMARY, *names):
         if options["output"] != "json":
-            write_out(f"{'' if name == PRIMARY else chr(10)}target {name}:")
-        started, stopped = datetime.now(UTC), False
-        before = announced_result()
+            separator = "" if name == PRIMARY else "\n"
+            write_out(f"{separator}target {name}:")
+        started = datetime.now(UTC)
+        interrupted = False
+        previous_result = announced_result()
         with collecting_json() as printed, warnings_about("" if name == PRIMARY else name):
             try:
                 code = command(source=replace(source, target_name=name), **options) or 0
             except BaoBackupError as error:
-                code, stopped = print_error(error, verbose=False), error.reason == InterruptedRunError.reason
+                code = print_error(error, verbose=False)
+                interrupted = error.reason == InterruptedRunError.reason
                 announce(failed(error, started=started, finished=datetime.now(UTC)))
                 printed[:] = printed or [{"reason": error.reason, "message": error.message}]
-        answers[name] = msgspec.json.decode(msgspec.json.encode(printed[0])) if printed else {}
-        if (own := announced_result()) is not None and own is not before:
-            results[name] = own
-        if not first_code and (result := announced_result()) and result.exit_code:
-            first_result = result  # `verify` tells of damage that it passed over, and exits with 0
+        outputs[name] = msgspec.json.decode(msgspec.json.encode(printed[0])) if printed else {}
+        result = announced_result()
+        if result is not None and result is not previous_result:
+            results[name] = result
+        if not first_code and result and result.exit_code:
+            first_result = result  # `verify` reports damaged backups that it skipped, but exits with 0
         if code and not first_code:
-            first_code, first_result = code, announced_result()
-            options = options | ({"result": None} if "result" in options else {})
-        if stopped:
+            first_code = code
+            first_result = result
+            if "result" in options:
+                options = options | {"result": None}  # later targets must not overwrite the failure
+        if interrupted:
             break
-    if result := first_result or announced_result():
-        # A later target's warnings belong to the result, too.
-        warnings = tuple(dict.fromkeys((*result.warnings, *collected_warnings())))
-        announce(joined := msgspec.structs.replace(result, warnings=warnings))
-        if result_file is not None and warnings != result.warnings:
-            leave_result(result_file, joined)
+    if final_result := first_result or announced_result():
+        _record_with_all_warnings(final_result, result_file)
     if options["output"] == "json":
-        print_json(_joined(answers))
+        print_json(_joined(outputs))
     return first_code
 
 
+def _record_with_all_warnings(result: Result, result_file: Path | None) -> None:
+    """Record the result with the warnings of all targets, and rewrite its file if that adds any."""
+    warnings = tuple(dict.fromkeys((*result.warnings, *collected_warnings())))
+    merged = msgspec.structs.replace(result, warnings=warnings)
+    announce(merged)
+    if result_file is not None and warnings != result.warnings:
+        leave_result(result_file, merged)
+
+
 def _joined(answers: dict[str, Any]) -> Any:
-    """An object with those of the secondary targets in it; or one list, whose entries name their target."""
-    if not any(isinstance(each, list) for each in answers.values()):
+    """Merge the JSON outputs of all targets into one document.
+
+    Objects are nested under `secondaryTargets` in the primary target's object. Lists are concatenated, and
+    each entry gets a `target` field.
+    """
+    if not any(isinstance(output, list) for output in answers.values()):
         return {**answers.pop(PRIMARY), "secondaryTargets": answers}
-    lists = {name: each if isinstance(each, list) else [each] for name, each in answers.items()}
+    lists = {name: output if isinstance(output, list) else [output] for name, output in answers.items()}
     return [{**entry, "target": name} for name, entries in lists.items() for entry in entries]

@@ -1,4 +1,4 @@
-"""The options that select backups of a catalogue, and the class of a new one."""
+"""The options that filter stored backups, and the option that sets the class of a new one."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class_option = click.option(
 
 
 def _classes(_context: click.Context, _parameter: click.Parameter, begun: str) -> list[str]:
-    """Complete the known classes. Other classes are accepted, too."""
+    """Return shell completions for the known classes. The option accepts other classes, too."""
     return [name for name in CLASSES if name.startswith(begun)]
 
 

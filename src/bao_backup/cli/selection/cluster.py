@@ -38,7 +38,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 _SIGNS_OF_A_JOB = ("CLUSTER_NAMESPACE", "CLUSTER_NAME", "BACKUP_BUCKET", "BACKUP_CONFIG")
 #: The parameters that name a backup.
 _BACKUP_PARAMETERS = ("key", "what", "old", "new", "first", "second")
-#: What `init` writes. It is never read unasked: a document can send files to any host.
+#: The file that `init` writes. It is never read implicitly: a document can send files to any host.
 _USUAL_DOCUMENT = "clusters.yaml"
 
 verbose_option = click.option(
@@ -96,7 +96,7 @@ class ClusterSelection:
     credentials: Path | None = None
     #: Files with the public keys that may sign backups. Empty: use those of the document.
     trusted_keys: tuple[Path, ...] = ()
-    #: One of the document's targets. None: the primary one, or for reading all of them.
+    #: One of the document's targets. None: the primary target, or all targets for commands that read.
     target_name: str | None = None
     #: Whether --config is on the command line, and not only in BAO_BACKUP_CONFIG.
     config_by_hand: bool = False
@@ -105,7 +105,7 @@ class ClusterSelection:
     recipients: tuple[str, ...] = ()
 
     def of_target(self) -> ClusterSelection:
-        """The selection without the configuration, for commands that need only the target here."""
+        """Return the selection without the configuration, for commands that need only the target."""
         return dataclasses.replace(self, config=None)
 
 
@@ -114,11 +114,11 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
     @functools.wraps(command)
     def with_source(**options: Any) -> Any:
-        given_as = click.get_current_context().get_parameter_source
-        if _by_hand(given_as("config")) and not _by_hand(given_as("target")):
-            # A configuration on the command line counts more than a target in a variable.
+        parameter_source = click.get_current_context().get_parameter_source
+        if _by_hand(parameter_source("config")) and not _by_hand(parameter_source("target")):
+            # An explicit --config takes precedence over a target from the environment.
             options["target"] = None
-            if not _by_hand(given_as("credentials")):
+            if not _by_hand(parameter_source("credentials")):
                 options["credentials"] = None
         if options["target"]:
             options["target"] = url_of_option(options["target"])
@@ -129,7 +129,7 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         names = ("config", "cluster", "secrets", "target", "target_name", "credentials", "trusted_keys")
         source = ClusterSelection(
             **{name: options.pop(name) for name in names},
-            config_by_hand=_by_hand(given_as("config")),
+            config_by_hand=_by_hand(parameter_source("config")),
             identity_files=options.pop("identity_files", ()),
             recipients=options.pop("encrypt_to", ()),
         )
@@ -139,40 +139,42 @@ def selection_options(command: Callable[..., Any]) -> Callable[..., Any]:
         with _user_login(allowed=source.config is not None or source.target is not None):
             return command(source=source, **options)
 
-    target = click.option(
+    target_option = click.option(
         "--target",
         metavar="URL",
         envvar="BAO_BACKUP_TARGET",
         help="Bucket URL or folder, instead of --config. URLs:"
-        f" {', '.join(each.facts.url for each in Provider)}. Add ?endpoint=URL&region=NAME&pathStyle=true"
-        " if needed.",
+        f" {', '.join(provider.facts.url for provider in Provider)}."
+        " Add ?endpoint=URL&region=NAME&pathStyle=true if needed.",
     )
-    named = click.option(
+    target_name_option = click.option(
         "--target-name",
         metavar="NAME",
         help="Use only this target of the document: primary, or a secondary one.",
     )
-    credentials = click.option(
+    credentials_option = click.option(
         "--credentials",
         type=click.Path(path_type=Path),
         envvar="BAO_BACKUP_CREDENTIALS",
         help="Env file, AWS credentials file, or folder with one file for each credential. Default: the"
         " environment.",
     )
-    trusted = click.option(
+    trusted_key_option = click.option(
         "--trusted-key",
         "trusted_keys",
         type=click.Path(path_type=Path, dir_okay=False),
         multiple=True,
         help="Trust only backups signed with this public key (PEM). Repeatable. Default: the document's.",
     )
-    return source_options(target(named(credentials(trusted(with_source)))))
+    return source_options(
+        target_option(target_name_option(credentials_option(trusted_key_option(with_source))))
+    )
 
 
 def _target_of_backup_url() -> str | None:
-    """The folder of a backup that is named by its URL, which then needs no --target."""
-    given = click.get_current_context().params
-    folders = (folder_of_url(given.get(name) or "") for name in _BACKUP_PARAMETERS)
+    """Return the folder of a backup that is given as a URL, so that --target is not needed."""
+    parameters = click.get_current_context().params
+    folders = (folder_of_url(parameters.get(name) or "") for name in _BACKUP_PARAMETERS)
     return next(filter(None, folders), None)
 
 
@@ -183,25 +185,29 @@ def _by_hand(source: ParameterSource | None) -> bool:
 
 @contextmanager
 def _user_login(*, allowed: bool) -> Iterator[None]:
-    """Allow the cloud login of the person who runs a command. Runs of managers have no options."""
+    """Within this context, allow the user's own cloud login, and report its use.
+
+    Managers' runs have neither --config nor --target, so it is not `allowed` for them.
+    """
     if not allowed:
         yield
         return
     from bao_backup.adapters.storage.credentials.user_login import telling
 
-    quiet, given = click.get_current_context().params.get("quiet"), USER_LOGIN in os.environ
+    quiet = click.get_current_context().params.get("quiet")
+    was_set = USER_LOGIN in os.environ
 
     @functools.cache
-    def tell_once(login: str) -> None:
+    def report_once(login: str) -> None:
         if not quiet:
             print_message(one_line(f"cloud login: {login}; {USER_LOGIN}=false turns it off"))
 
     os.environ.setdefault(USER_LOGIN, "true")
     try:
-        with telling(tell_once):
+        with telling(report_once):
             yield
     finally:
-        if not given:
+        if not was_set:
             os.environ.pop(USER_LOGIN, None)
 
 
@@ -233,13 +239,13 @@ def load_settings(config: Path | None, cluster: str | None, secrets: Path | None
 
 
 def missing_configuration() -> ConfigurationError:
-    """The error for a command that needs a configuration, and was given none."""
+    """Return the error for a command that needs a configuration, but was given none."""
     why = "--config is missing, and BAO_BACKUP_CONFIG is not set"
     return ConfigurationError("find the configuration", why, hint=_how_to_select())
 
 
 def _how_to_select() -> str:
-    """The next step for a command that was given no cluster."""
+    """Return the hint for a command that was given no cluster."""
     context = click.get_current_context(silent=True)
     takes_target = context is None or any(option.name == "target" for option in context.command.params)
     target = ", or --target with a folder or a URL such as s3://BUCKET/PREFIX" if takes_target else ""
@@ -250,7 +256,7 @@ def _how_to_select() -> str:
 
 
 def with_trusted_keys(settings: RunSettings, source: ClusterSelection) -> RunSettings:
-    """The settings with the keys of --trusted-key in place of their own, if it is given."""
+    """Replace the trusted keys in the settings with those of --trusted-key, if it is given."""
     if not source.trusted_keys:
         return settings
     from bao_backup.wiring import read_trusted_keys
@@ -262,9 +268,10 @@ def load_settings_of_all(config: Path, secrets: Path | None) -> list[RunSettings
     """Load the settings of every cluster in a configuration. There is at least one."""
     from bao_backup.core.resolve.local import settings_from_document
 
-    folder, settings = secrets_beside(config, secrets), []
-    for named in _clusters_in(config).values():
-        with _parsed(named) as document:
+    folder = secrets_beside(config, secrets)
+    settings = []
+    for documents in _clusters_in(config).values():
+        with _parsed(documents) as document:
             settings.append(settings_from_document(document, folder))
     return settings
 
@@ -276,12 +283,12 @@ def load_document(
     task: Task | None = None,
     target: str | None = None,
 ) -> tuple[RunSettings, BackupSpec | None]:
-    """Load the settings of the selected cluster, for a task and a target if given, and its `spec.backup`."""
+    """Return the selected cluster's settings and `spec.backup`, optionally for one task and target."""
     from bao_backup.core.resolve.local import settings_from_document
     from bao_backup.core.run.tasks import document_at, document_for
 
-    with open_document(config, cluster) as whole:
-        document = document_at(whole, target)
+    with open_document(config, cluster) as full_document:
+        document = document_at(full_document, target)
         settings = settings_from_document(document_for(task, document), secrets_beside(config, secrets))
     return replace(settings, trigger=Trigger.MANUAL), document.spec.backup  # only manual runs have --config
 
@@ -291,56 +298,60 @@ def open_document(config: Path, cluster: str | None) -> AbstractContextManager[O
 
     A DocumentError inside the `with` block gets the file and the line of each problem, too.
     """
-    named = _clusters_in(config)
-    return _parsed(named[_choose(cluster, list(named), config)])
+    by_name = _clusters_in(config)
+    return _parsed(by_name[_choose(cluster, list(by_name), config)])
 
 
 def open_documents(config: Path, cluster: str | None) -> Iterator[AbstractContextManager[OpenBaoCluster]]:
-    """As `open_document` for the named cluster, or else for each one. The files are searched once."""
+    """Like `open_document`, but for every cluster if none is named. The files are searched once."""
     if cluster:
         return iter([open_document(config, cluster)])
     return map(_parsed, _clusters_in(config).values())
 
 
 def name_and_receivers(config: Path, cluster: str | None) -> tuple[str, tuple[str, ...]]:
-    """NAMESPACE/NAME of the selected document, and the receivers that it chose. It need not be valid."""
-    named = _clusters_in(config)
-    name = _choose(cluster, list(named), config)
-    chosen: Any = named[name][0].content
+    """Return the selected cluster's NAMESPACE/NAME and receiver names, even from an invalid document."""
+    by_name = _clusters_in(config)
+    name = _choose(cluster, list(by_name), config)
+    value: Any = by_name[name][0].content
     for field in ("spec", "backup", "notify"):
-        chosen = chosen.get(field) if isinstance(chosen, dict) else None
-    return name, tuple(map(str, chosen)) if isinstance(chosen, list) else ()
+        value = value.get(field) if isinstance(value, dict) else None
+    receivers = tuple(map(str, value)) if isinstance(value, list) else ()
+    return name, receivers
 
 
 def _clusters_in(config: Path) -> dict[str, list[Document]]:
-    """NAMESPACE/NAME -> its documents."""
+    """Read a configuration's cluster documents, grouped by NAMESPACE/NAME. There is at least one."""
     from bao_backup.adapters.documents import STANDARD_INPUT, document_files, read_documents
     from bao_backup.core.documents.cluster import CLUSTER_KIND
 
     files = [config] if config == STANDARD_INPUT else document_files(config)
     documents = [document for file in files for document in read_once(file, read_documents)]
-    named: dict[str, list[Document]] = {}
+    by_name: dict[str, list[Document]] = {}
     for document in documents:
         _warn(document.warnings())
         if document.content.get("kind") == CLUSTER_KIND:
-            named.setdefault(_name_of(document.content), []).append(document)
-    if not named:
+            by_name.setdefault(_name_of(document.content), []).append(document)
+    if not by_name:
         kinds = sorted({str(document.content.get("kind")) for document in documents})
-        there = f"its documents have the kind {', '.join(kinds)}" if kinds else "it contains no documents"
+        why = f"its documents have the kind {', '.join(kinds)}" if kinds else "it contains no documents"
         hint = f"add a document of kind {CLUSTER_KIND}, in a file that ends in .yaml, .yml or .json"
-        raise ConfigurationError(f"find a cluster in {config}", there, hint=hint)
-    return named
+        raise ConfigurationError(f"find a cluster in {config}", why, hint=hint)
+    return by_name
 
 
 @contextmanager
 def _parsed(documents: list[Document]) -> Iterator[OpenBaoCluster]:
-    """Parse the document. Raises ConfigurationError if several documents have this name."""
+    """Yield the parsed cluster, and add file and line to any DocumentError raised in this context.
+
+    Raises ConfigurationError if several documents have the cluster's name.
+    """
     from bao_backup.core.documents.cluster import parse_cluster
 
     if len(documents) > 1:
-        places = " and ".join(sorted({str(document.source) for document in documents}))
+        files = " and ".join(sorted({str(document.source) for document in documents}))
         doing = f"find the cluster {_name_of(documents[0].content)}"
-        why = f"{len(documents)} documents have this name, in {places}"
+        why = f"{len(documents)} documents have this name, in {files}"
         raise ConfigurationError(doing, why, hint="remove or rename all but one")
     document = documents[0]
     try:
@@ -363,24 +374,25 @@ def _warn(warnings: list[Problem]) -> None:
 
 
 def _choose(cluster: str | None, names: list[str], config: Path) -> str:
-    there = f"it has {', '.join(names)}" if len(names) > 1 else f"it has only {names[0]}"
+    """Return the NAMESPACE/NAME that --cluster selects, or the only one. Raises ConfigurationError."""
+    why = f"it has {', '.join(names)}" if len(names) > 1 else f"it has only {names[0]}"
     if not cluster:
         if len(names) > 1:
-            raise ConfigurationError(f"choose a cluster of {config}", there, hint="name one with --cluster")
+            raise ConfigurationError(f"choose a cluster of {config}", why, hint="name one with --cluster")
         return names[0]
     wanted = cluster if "/" in cluster else f"default/{cluster}"
     if wanted not in names:
         from difflib import get_close_matches
 
-        known = {name if "/" in cluster else name.partition("/")[2]: name for name in names}
-        near = get_close_matches(cluster, known, n=1)
-        hint = f"did you mean {known[near[0]]}?" if near else "name one of them with --cluster"
-        raise ConfigurationError(f"find the cluster {cluster} in {config}", there, hint=hint)
+        candidates = {name if "/" in cluster else name.partition("/")[2]: name for name in names}
+        closest = get_close_matches(cluster, candidates, n=1)
+        hint = f"did you mean {candidates[closest[0]]}?" if closest else "name one of them with --cluster"
+        raise ConfigurationError(f"find the cluster {cluster} in {config}", why, hint=hint)
     return wanted
 
 
 def secrets_beside(config: Path, secrets: Path | None) -> str:
-    """The folder of Secrets: --secrets, or else `secrets` beside the configuration."""
+    """Return the folder of Secrets: --secrets, or else `secrets` next to the configuration."""
     if secrets is not None:
         return absolute_name(secrets)
     folder = config if os.path.isdir(config) else config.parent

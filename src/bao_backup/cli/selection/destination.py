@@ -17,8 +17,8 @@ def open_destination(
     """Open the target, with the recipients of --encrypt-to, or else those that it inherits."""
     recipients = with_variable(source).recipients
     cluster = f"{origin.namespace}/{origin.name}"
-    typed = ClusterSelection(cluster=cluster, target=url, credentials=credentials, recipients=recipients)
-    into = open_target(with_real_target(typed, writes=True))
+    selection = ClusterSelection(cluster=cluster, target=url, credentials=credentials, recipients=recipients)
+    into = open_target(with_real_target(selection, writes=True))
     spec = origin.spec
     if spec is not None and source.config is not None:
         # The selection may hold only one of the document's targets.

@@ -1,4 +1,4 @@
-"""Selects with what a drill is done: server program, keys and canaries, from options or from the document."""
+"""Resolves a drill's server binary, keys and canaries, from the options or from the document."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ server_binary_option = click.option(
 
 @dataclass(frozen=True)
 class DrillOptions:
-    """What the options say of a drill."""
+    """The command-line options of a drill."""
 
     server_binary: Path | None = None
     keys: KeySource | None = None
@@ -49,8 +49,10 @@ class DrillOptions:
     key_details: Mapping[str, Any] = field(default_factory=dict)
 
     def order(self, found: NamedSnapshot, reporter: ScopedReporter) -> DrillOrder:
-        """The order to drill this snapshot. The document's `restoreTest` has what no option says."""
-        binary, keys, canaries = binary_of(found, self.server_binary), self.keys, self.canaries
+        """Build the request to drill this snapshot, with defaults from the document's `restoreTest`."""
+        binary = binary_of(found, self.server_binary)
+        keys = self.keys
+        canaries = self.canaries
         settings = found.selected.settings if found.selected else None
         if settings is not None and settings.drills is not None:
             keys = keys or keys_of_secret(settings.unseal_folder)
@@ -63,33 +65,35 @@ class DrillOptions:
 
 
 def binary_of(found: NamedSnapshot, named: Path | None) -> Path | None:
-    """The server program that the option names, or else the document's `restoreTest`."""
+    """Return the server binary from --server-binary, or else from the document's `restoreTest`."""
     settings = found.selected.settings if found.selected else None
     server = settings.drills.server if settings and settings.drills else None
     return named or (Path(server.binary) if server and server.binary else None)
 
 
 def keys_of_secret(folder: str) -> KeySource | None:
-    """The keys in the folder of a Secret, by the names of its files. None without a folder."""
+    """Build a key source from a Secret's folder, depending on which files it has. None without a folder."""
     if not folder:
         return None
 
-    def file(name: str) -> Path | None:
+    def find_file(name: str) -> Path | None:
         path = Path(folder) / name
         return path if path.exists() else None
 
-    def text(name: str) -> str | None:
-        found = file(name)
-        return read_text(found, f"read the {name} in {found}").strip() if found else None
+    def read_value(name: str) -> str | None:
+        path = find_file(name)
+        return read_text(path, f"read the {name} in {path}").strip() if path else None
 
-    if static_key := file(STATIC_KEY):
+    if static_key := find_file(STATIC_KEY):
         return KeySource(static_key=(static_key,))
-    if url := text(TRANSIT_URL):
-        return KeySource(transit=(url,), transit_token=file(TRANSIT_TOKEN), transit_ca=file(TRANSIT_CA))
-    if key := text(KMS_KEY):
-        return KeySource(kms=(key,), kms_endpoint=text(KMS_ENDPOINT))
-    has_single_keys = file(UNSEAL_KEYS) is None and any(Path(folder).glob("[!.]*"))
-    return KeySource(unseal_keys=(folder if has_single_keys else str(Path(folder) / UNSEAL_KEYS),))
+    if url := read_value(TRANSIT_URL):
+        return KeySource(
+            transit=(url,), transit_token=find_file(TRANSIT_TOKEN), transit_ca=find_file(TRANSIT_CA)
+        )
+    if key := read_value(KMS_KEY):
+        return KeySource(kms=(key,), kms_endpoint=read_value(KMS_ENDPOINT))
+    has_file_per_key = find_file(UNSEAL_KEYS) is None and any(Path(folder).glob("[!.]*"))
+    return KeySource(unseal_keys=(folder if has_file_per_key else str(Path(folder) / UNSEAL_KEYS),))
 
 
 def drill_options(command: Callable[..., Any]) -> Callable[..., Any]:

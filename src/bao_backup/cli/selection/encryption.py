@@ -29,29 +29,30 @@ identity_option = click.option(
 
 class _Recipient(click.types.StringParamType):
     def split_envvar_value(self, rv: str) -> list[str]:
-        """Leave the value whole: an SSH key has spaces, and a recipients file has comments."""
+        """Do not split the value: an SSH key has spaces, and a recipients file has comments."""
         return [rv]
 
 
 def encrypt_option(what: str) -> Callable[[F], F]:
-    """--encrypt-to, for a command that stores `what` in a target that no document describes.
+    """Return the --encrypt-to option. `subject` names what is encrypted, for the help.
 
-    The command calls `with_variable` for a target that a URL names, and otherwise `refuse_recipients`.
+    The command must call `with_environment_recipients` if its target is a URL, and `reject_encrypt_to` if it
+    comes from a document.
     """
     return click.option(
         "--encrypt-to",
         metavar="RECIPIENT",
         type=_Recipient(),
         multiple=True,
-        callback=lambda _context, _option, given: read_recipients(given, "--encrypt-to"),
+        callback=lambda _context, _option, values: read_recipients(values, "--encrypt-to"),
         help=f"Encrypt {what} to this age or SSH public key. Repeatable. Default: {ENCRYPT_TO}.",
     )
 
 
 def with_variable(source: ClusterSelection) -> ClusterSelection:
-    """The selection with the recipients of BAO_BACKUP_ENCRYPT_TO, unless --encrypt-to names others.
+    """Add the recipients of BAO_BACKUP_ENCRYPT_TO to the selection, unless --encrypt-to is given.
 
-    Click does not read that variable: beside a document, a wrong value must not stop the backups.
+    Click does not read that variable, because an invalid value must not stop backups that use a document.
     """
     text = os.environ.get(ENCRYPT_TO)
     if not text:
@@ -66,7 +67,7 @@ def with_variable(source: ClusterSelection) -> ClusterSelection:
 
 
 def refuse_recipients(source: ClusterSelection) -> None:
-    """Where a document names the target, raise ConfigurationError for --encrypt-to; warn of its variable."""
+    """For a document's target: raise ConfigurationError for --encrypt-to, and warn of its variable."""
     if source.recipients:
         hint = "set encryption.recipients in the document's target"
         raise ConfigurationError(
@@ -76,6 +77,6 @@ def refuse_recipients(source: ClusterSelection) -> None:
 
 
 def warn_of_variable() -> None:
-    """Warn of BAO_BACKUP_ENCRYPT_TO where a document names the target."""
+    """Warn if BAO_BACKUP_ENCRYPT_TO is set, since it has no effect on a document's targets."""
     if os.environ.get(ENCRYPT_TO):
         print_message(f"warning: {IGNORED_BESIDE_DOCUMENT}")

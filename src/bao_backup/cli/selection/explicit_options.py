@@ -11,23 +11,23 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 
 def on_command_line() -> dict[str, str]:
-    """Parameter name -> option ("--from"), for each option on the command line."""
+    """Map the parameter name of each option on the command line to its option name, such as "--from"."""
     context = click.get_current_context()
     return {
-        each.name: each.opts[0]
-        for each in context.command.params
-        if each.name and context.get_parameter_source(each.name) is ParameterSource.COMMANDLINE
+        parameter.name: parameter.opts[0]
+        for parameter in context.command.params
+        if parameter.name and context.get_parameter_source(parameter.name) is ParameterSource.COMMANDLINE
     }
 
 
 def check_empty(doing: str, given: Mapping[str, object]) -> None:
-    """Raise ConfigurationError for an option with an empty value, as an unset shell variable leaves it.
+    """Raise ConfigurationError for an option with an empty value, such as an unset shell variable.
 
     An empty --expect-sha256, for example, would check nothing.
 
     Args:
         doing: the command's action, for the error.
-        given: parameter name -> value.
+        values: parameter name -> value.
     """
     for name, option in on_command_line().items():
         value = given.get(name)

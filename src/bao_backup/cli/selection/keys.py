@@ -15,35 +15,37 @@ from bao_backup.file_names import may_be_secret, shown_name
 
 
 def _split_namespace(given: str) -> tuple[str, str]:
-    path, _, keys = given.partition("=")
+    """Split a value of --namespace-keys into the namespace's path and the key file."""
+    path, _, key_file = given.partition("=")
     path = path.strip("/")
-    if not path or not keys:
+    if not path or not key_file:
         why = "--namespace-keys is not in the form NAMESPACE=FILE"
         raise ConfigurationError("find the keys of the backup", why, hint="write it as team/a=keys.txt")
-    if keys != "-" and may_be_secret(keys):
-        # A key in base64 ends in "=", so what stands before that may be a secret, too.
-        why, hint = f"there is no file {shown_name(keys)}", "write --namespace-keys as team/a=keys.txt"
+    if key_file != "-" and may_be_secret(key_file):
+        # A base64 key ends in "=", so the part before it may be a secret, too.
+        why = f"there is no file {shown_name(key_file)}"
+        hint = "write --namespace-keys as team/a=keys.txt"
         raise ConfigurationError("read the unseal keys of a namespace", why, hint=hint)
-    return path, keys
+    return path, key_file
 
 
 def keys_options(command: Callable[..., Any], *, required: bool = True) -> Callable[..., Any]:
-    """--unseal-keys, --static-key, --transit and --kms, as the one argument `keys`.
+    """Add --unseal-keys, --static-key, --transit and --kms, as the one argument `keys`.
 
-    Where they are not `required` and none is given, the argument is None. Then `key_details` has the other
+    If they are not `required` and none is given, the argument is None. Then `key_details` has the other
     options that are given, such as --namespace-keys, as fields of `KeySource`.
     """
-    file = click.Path(path_type=Path, dir_okay=False)
+    file_type = click.Path(path_type=Path, dir_okay=False)
 
     @functools.wraps(command)
     def with_keys(**options: Any) -> Any:
         names = ("unseal_keys", "static_key", "transit", "transit_token", "transit_ca", "kms", "kms_endpoint")
-        namespaces = tuple(_split_namespace(each) for each in options.pop("namespace_keys"))
-        given = {name: options.pop(name) for name in names}
-        if not required and not any(given[name] for name in ("unseal_keys", "static_key", "transit", "kms")):
-            details = {name: value for name, value in {**given, "namespaces": namespaces}.items() if value}
+        namespaces = tuple(_split_namespace(value) for value in options.pop("namespace_keys"))
+        values = {name: options.pop(name) for name in names}
+        if not required and not any(values[name] for name in ("unseal_keys", "static_key", "transit", "kms")):
+            details = {name: value for name, value in {**values, "namespaces": namespaces}.items() if value}
             return command(keys=None, key_details=details, **options)
-        return command(keys=KeySource(namespaces=namespaces, **given), **options)
+        return command(keys=KeySource(namespaces=namespaces, **values), **options)
 
     for option in (
         click.option(
@@ -64,13 +66,13 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
         ),
         click.option(
             "--transit-ca",
-            type=file,
+            type=file_type,
             metavar="FILE",
             help="CA of the transit server, if the system does not trust it.",
         ),
         click.option(
             "--transit-token",
-            type=file,
+            type=file_type,
             metavar="FILE",
             help="File with a token that has permission to decrypt with the transit key.",
         ),
@@ -82,7 +84,7 @@ def keys_options(command: Callable[..., Any], *, required: bool = True) -> Calla
         ),
         click.option(
             "--static-key",
-            type=file,
+            type=file_type,
             multiple=True,
             metavar="FILE",
             help="File with the key of a static seal. The key has 32 bytes: raw, hex or base64.",

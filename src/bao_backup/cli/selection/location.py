@@ -1,4 +1,4 @@
-"""Opens the URL of --target, and accepts there the locations that commands print."""
+"""Opens the URL of --target, which may also be a cluster's folder as other commands print it."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 
 
 def open_url(source: ClusterSelection) -> OpenTarget:
-    """Open the target of --target as it is typed. The store gets no request yet."""
+    """Open --target exactly as given. No request is sent yet."""
     target = parse_target_url(source.target or "").encrypting_to(source.recipients)
     folder = "" if source.credentials is None else absolute_name(source.credentials)
     credentials = read_secret_folder(folder) if folder else os.environ
@@ -36,44 +36,48 @@ def open_url(source: ClusterSelection) -> OpenTarget:
         why = "the folder has no storage credentials, or only empty ones"
         hint = "add a file for each credential, such as accessKeyId, or omit --credentials"
         raise ConfigurationError(f"read the credentials in {folder}", why, hint=hint)
-    again = (lambda: read_secret_folder(folder)) if folder else None
-    return OpenTarget(open_store(target, credentials, again), target, CredentialFiles(folder=folder))
+    reload_credentials = (lambda: read_secret_folder(folder)) if folder else None
+    return OpenTarget(
+        open_store(target, credentials, reload_credentials), target, CredentialFiles(folder=folder)
+    )
 
 
 def with_real_target(source: ClusterSelection, *, writes: bool = False) -> ClusterSelection:
-    """The selection with the target and the cluster that a cluster's folder in --target stands for.
+    """If --target is a cluster's or a namespace's folder, select the enclosing target and that cluster.
 
-    Any other selection is returned as it is. A folder that already has nested backups stays the target.
-    `writes`: the command stores a backup, so the cluster is never guessed.
+    Any other selection is returned unchanged, as is a folder that already has nested backups. With `writes`,
+    the command stores a backup, so the cluster is never guessed.
 
-    Raises ConfigurationError that names the real target, where the folder does not settle the cluster.
+    Raises ConfigurationError, naming the enclosing target, if the folder does not determine the cluster.
     """
     if source.target is None:
         return source
     try:
-        source, found = within(PROBE_SECONDS, lambda: _probe(source))
+        source, enclosing = within(PROBE_SECONDS, lambda: _probe(source))
     except (BaoBackupError, TimeoutError):
         return source  # the command opens the target again, and reports the error
-    if found is None:
+    if enclosing is None:
         return source
-    if found.has_nested:
-        warn_of_nesting(found)
+    if enclosing.has_nested:
+        warn_of_nesting(enclosing)
         return source
-    cluster = _cluster_in(found, source.cluster, writes=writes)
-    if cluster and found.confirmed:
-        print_message(one_line(f"using {_options(found, cluster)}"))
-        return replace(source, target=found.url, cluster=cluster)
+    cluster = _cluster_in(enclosing, source.cluster, writes=writes)
+    if cluster and enclosing.confirmed:
+        print_message(one_line(f"using {_options(enclosing, cluster)}"))
+        return replace(source, target=enclosing.url, cluster=cluster)
     # A namespace and a path prefix may well have the same name.
-    elsewhere = not found.is_cluster and source.cluster and not cluster
-    if writes and (elsewhere or not found.confirmed):
-        print_message(one_line(f"warning: {_describe(found)}; to write there, give {_options(found)}"))
+    names_other_cluster = not enclosing.is_cluster and source.cluster and not cluster
+    if writes and (names_other_cluster or not enclosing.confirmed):
+        print_message(
+            one_line(f"warning: {_describe(enclosing)}; to write there, give {_options(enclosing)}")
+        )
         return source
     doing = f"use {(source.target or '').partition('?')[0]} as a target"
-    raise ConfigurationError(doing, _describe(found), hint=f"give {_options(found, cluster)}")
+    raise ConfigurationError(doing, _describe(enclosing), hint=f"give {_options(enclosing, cluster)}")
 
 
 def warn_of_nesting(found: EnclosingTarget) -> None:
-    """Say that the folder holds two sets of backups, and that the command uses the inner one."""
+    """Warn that the folder holds two sets of backups, and that the command uses the inner one."""
     inner = "this command uses the backups that are nested inside it"
     print_message(
         one_line(f"warning: {_describe(found)}, and {inner}; for the others, give {_options(found)}")
@@ -81,24 +85,28 @@ def warn_of_nesting(found: EnclosingTarget) -> None:
 
 
 def _probe(source: ClusterSelection) -> tuple[ClusterSelection, EnclosingTarget | None]:
+    """Return the selection, with a pasted Azure location corrected, and the enclosing target, if any."""
     opened = open_url(source)
-    typed = opened.target
+    target = opened.target
     # Azure's locations are printed as azure://ACCOUNT/CONTAINER/KEY, and typed without the account.
-    if opened.path_prefix and opened.store.location.endswith(f"://{typed.bucket}/{typed.bucket}"):
+    if opened.path_prefix and opened.store.location.endswith(f"://{target.bucket}/{target.bucket}"):
         container, _, prefix = opened.path_prefix.partition("/")
-        url = format_target_url(msgspec.structs.replace(typed, bucket=container, path_prefix=prefix))
-        other = open_url(replace(source, target=url))
-        if not backups_by_folder(opened.store, opened.path_prefix) and backups_by_folder(other.store, prefix):
-            source, opened = replace(source, target=url), other
+        url = format_target_url(msgspec.structs.replace(target, bucket=container, path_prefix=prefix))
+        without_account = open_url(replace(source, target=url))
+        if not backups_by_folder(opened.store, opened.path_prefix) and backups_by_folder(
+            without_account.store, prefix
+        ):
+            source = replace(source, target=url)
+            opened = without_account
     return source, find_enclosing(opened)
 
 
 def _cluster_in(found: EnclosingTarget, named: str | None, *, writes: bool) -> str:
-    """The one cluster of the folder that the options can mean. Empty if there is none."""
+    """Return the cluster in the folder that the options identify, or "" if they identify none."""
     if named:
         return next((name for name in found.clusters if named in {name, name.partition("/")[2]}), "")
-    is_settled = found.is_cluster or (len(found.clusters) == 1 and not writes)
-    return found.clusters[0] if is_settled else ""
+    is_unambiguous = found.is_cluster or (len(found.clusters) == 1 and not writes)
+    return found.clusters[0] if is_unambiguous else ""
 
 
 def _describe(found: EnclosingTarget) -> str:

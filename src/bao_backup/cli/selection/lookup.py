@@ -1,6 +1,6 @@
-"""Opens the lookup among all targets of the selected document.
+"""Opens the lookup that searches all targets of the selected document for a backup.
 
-Prints commands for another target, built from the command line that ran.
+The lookup's hints, such as how to read from another target, are built from the current command line.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def lookup_of(
     *,
     tiers: bool = False,
 ) -> Lookup | None:
-    """Begin to list the document's targets. None if there is only one, or if the options pick one."""
+    """Start listing the document's targets. Return None if there is only one, or the options select one."""
     spec = selected.spec
     if source.target_name or spec is None or not spec.secondaries:
         return None
@@ -46,7 +46,7 @@ def lookup_of(
 
 
 def lookup_in_document(source: ClusterSelection, selected: SelectedBackups) -> Lookup | None:
-    """The same also where --target-name has picked a target, for errors that name a better one."""
+    """Like `open_lookup`, but ignore --target-name, so that an error can suggest another target."""
     if source.config is None:
         return None
     with open_document(source.config, source.cluster) as document:
@@ -63,61 +63,75 @@ def _open(
     tiers: bool,
 ) -> Lookup:
     secrets = secrets_beside(source.config or Path(), source.secrets)
+    prefix = selected.prefix
 
-    def named(name: str) -> NamedTarget:
+    def build_target(name: str) -> NamedTarget:
         target = spec.at(name).target
         folder = f"{secrets}/{target.credentials_secret}" if target.credentials_secret else ""
-        place = BackupLocation(target=target, credentials=CredentialFiles(folder=folder), prefix=prefix)
-        decides = name == PRIMARY or name in spec.fallback_names
-        credentials = credentials_for_commands(place.credentials)
+        location = BackupLocation(target=target, credentials=CredentialFiles(folder=folder), prefix=prefix)
+        authoritative = name == PRIMARY or name in spec.fallback_names
+        credentials = credentials_for_commands(location.credentials)
         recorder = Recorder(target, lambda: selected.signing_key, credentials=credentials, target_name=name)
-        return NamedTarget(name, target, partial(store_of_location, place), decides, recorder)
+        return NamedTarget(name, target, partial(store_of_location, location), authoritative, recorder)
 
-    prefix, clock = selected.prefix, SystemClock()
+    clock = SystemClock()
     context = context or RunContext(clock, Cancellation(clock), LogReporter())
-    targets = Targets([named(name) for name in spec.target_names], prefix, context, tiers=tiers)
+    targets = Targets([build_target(name) for name in spec.target_names], prefix, context, tiers=tiers)
     return Lookup(targets, selected.trusted, advice_for(source))
 
 
 @dataclass(frozen=True)
 class CommandAdvice:
-    """The `Advice` for a person at the command line."""
+    """The `LookupHints` of the command line: commands that the user can paste."""
 
     source: ClusterSelection
     line: CommandLine
 
     def read_from(self, target: str) -> str:
-        """The same command with --target-name, and with IDs in place of URLs, which name a store."""
+        """Suggest the same command with --target-name.
+
+        Backup URLs become IDs, since a URL fixes the store.
+        """
         line = CommandLine(tuple(map(_with_id_for_url, self.line.without("target_name").parts)))
         words = line.with_options("--target-name", target)
         return f"to use the target {target}, {_run(words)}"
 
     def restore_key(self, key: str) -> str:
-        """The same restore with --key."""
+        """Suggest the same restore with --key."""
         return self._with("--key", key, without=("latest", "before"))
 
     def with_identity(self) -> str:
-        """The same command with --identity."""
+        """Suggest the same command with --identity."""
         return f"with the private key of a recipient in FILE, {self._with('--identity', 'FILE')}"
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
-        """The `copy` of this slot alone: `latest` trusts all that a copy brings into the primary target."""
-        given, slot = self.source, f"{backup.taken:%Y-%m-%dT%H:%M:%SZ}"
-        words = ["copy", "--config", str(given.config)]
-        words += ["--cluster", given.cluster] if given.cluster else []
-        words += ["--secrets", shown_name(given.secrets)] if given.secrets else []
-        words += [word for file in given.trusted_keys for word in ("--trusted-key", str(file))]
-        words += ["--target-name", source] if source != PRIMARY else []
-        words += ["--into", into, "--since", slot, "--until", slot]
+        """Suggest the `copy` command that repairs the backup.
+
+        It copies only this slot, because `latest` trusts everything that is copied into the primary target.
+        """
+        selection = self.source
+        slot = f"{backup.taken:%Y-%m-%dT%H:%M:%SZ}"
+        arguments = ["copy", "--config", str(selection.config)]
+        if selection.cluster:
+            arguments += ["--cluster", selection.cluster]
+        if selection.secrets:
+            arguments += ["--secrets", shown_name(selection.secrets)]
+        for key_file in selection.trusted_keys:
+            arguments += ["--trusted-key", str(key_file)]
+        if source != PRIMARY:
+            arguments += ["--target-name", source]
+        arguments += ["--into", into, "--since", slot, "--until", slot]
         if decrypts:
-            files = [str(file) for file in given.identity_files if not may_be_secret(file)] or ["FILE"]
-            words += [word for file in files for word in ("--identity", file)]
-        return f"to repair it, {_run(words)}"
+            files = [str(file) for file in selection.identity_files if not may_be_secret(file)] or ["FILE"]
+            for file in files:
+                arguments += ["--identity", file]
+        return f"to repair it, {_run(arguments)}"
 
     def _with(self, *options: str, without: Sequence[str] = ()) -> str:
-        """Ask to run the same command with further options, in the same target."""
-        picked = ("--target-name", name) if (name := self.source.target_name) else ()
-        return _run(self.line.without("target_name", *without).with_options(*picked, *options))
+        """Suggest the same command with additional options, for the same target."""
+        name = self.source.target_name
+        target_option = ("--target-name", name) if name else ()
+        return _run(self.line.without("target_name", *without).with_options(*target_option, *options))
 
 
 def _with_id_for_url(part: Part) -> Part:
@@ -128,10 +142,10 @@ def _with_id_for_url(part: Part) -> Part:
 
 
 def _run(words: Sequence[str]) -> str:
-    again = f"give each pipe again in place of {PLACEHOLDER}, and " if has_pipe(words) else ""
-    return f"{again}run: {format_command(words)}"
+    pipe_note = f"give each pipe again in place of {PLACEHOLDER}, and " if has_pipe(words) else ""
+    return f"{pipe_note}run: {format_command(words)}"
 
 
 def advice_for(source: ClusterSelection) -> CommandAdvice:
-    """The advice for the command that runs."""
+    """Return the hints for the running command."""
     return CommandAdvice(source, CommandLine.current())

@@ -25,7 +25,7 @@ _LIBRARIES = {"aiohttp", "kubernetes_asyncio"}
 def state_option(
     use: str = "State directory of `serve`.",
 ) -> Callable[[_Command], _Command]:
-    """Add --state. `use` is what the help says about the folder."""
+    """Add --state. Its default is appended to `help_text`."""
     return click.option(
         "--state",
         type=click.Path(path_type=Path, file_okay=False),
@@ -53,11 +53,12 @@ class ManagerSelection(NamedTuple):
     @property
     def helm_options(self) -> tuple[str, ...]:
         """The options with which Helm reaches the same API server."""
-        given = {
-            "--kubeconfig": self.kubeconfig and str(Path(self.kubeconfig).absolute()),
-            "--kube-context": self.context,
-        }
-        return tuple(word for option, value in given.items() if value for word in (option, value))
+        options: list[str] = []
+        if self.kubeconfig:
+            options += ["--kubeconfig", str(Path(self.kubeconfig).absolute())]
+        if self.context:
+            options += ["--kube-context", self.context]
+        return tuple(options)
 
 
 def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -76,8 +77,10 @@ def manager_options(command: Callable[..., Any]) -> Callable[..., Any]:
     )
     @functools.wraps(command)
     def with_manager(*, kubernetes: bool, kubeconfig: str, kube_context: str, **options: Any) -> Any:
-        named = kubernetes or kubeconfig or kube_context
-        return command(manager=ManagerSelection(kubeconfig, kube_context) if named else None, **options)
+        uses_kubernetes = kubernetes or kubeconfig or kube_context
+        return command(
+            manager=ManagerSelection(kubeconfig, kube_context) if uses_kubernetes else None, **options
+        )
 
     return with_manager
 

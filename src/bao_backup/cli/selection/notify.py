@@ -1,4 +1,4 @@
-"""The options that name receivers. Nothing that sends is loaded until one is used."""
+"""The options that specify receivers. The notifiers are imported only when one is used."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class NotifyOptions(NamedTuple):
-    """The receivers as the options name them. The URLs are secrets."""
+    """The values of the notification options. The URLs are secrets."""
 
     urls: tuple[str, ...] = ()
     file: Path | None = None
@@ -28,26 +28,28 @@ class NotifyOptions(NamedTuple):
     page: str = ""
 
     def receivers(self, secrets: str | None = None, command: str = "backup") -> Receivers:
-        """The receivers. Without --notify-file, those of the Secret in the folder `secrets` count, too."""
+        """Return the receivers. Without --notify-file, include those of the Secret under `secrets`."""
         from bao_backup.adapters.notify.receivers import Receivers
         from bao_backup.core.notify.receivers import PING, SECRET
 
         ping_name = PING if command == "backup" else f"{PING}-{command}"
-        lines = (*self.urls, *([f"{ping_name}={self.ping}"] if self.ping else []))
-        # The variable and the file are shared by all commands, so a ping in them is that of the backups.
+        lines = tuple(self.urls)
+        if self.ping:
+            lines += (f"{ping_name}={self.ping}",)
+        # The variable and the file are shared by all commands, so a ping URL in them belongs to `backup`.
         command = command if self.typed else "backup"
         if self.file is None and secrets is not None:
             return Receivers(lines, Path(secrets, SECRET), optional=True, command=command, page=self.page)
         return Receivers(lines, self.file, command=command, page=self.page)
 
     def for_manager(self, secrets: str | None = None) -> Receivers:
-        """As `receivers`, but raises ConfigurationError for a wrong URL in an option.
+        """Like `receivers`, but raise ConfigurationError for an invalid URL in an option.
 
-        A wrong file is only a finding: it may change, and must not keep a manager from starting again.
+        An invalid file is only a finding: it may change, and must not prevent a manager from restarting.
         """
-        for each in self._replace(file=None).receivers().read().values():
-            if isinstance(each, BaoBackupError):
-                raise each
+        for receiver in self._replace(file=None).receivers().read().values():
+            if isinstance(receiver, BaoBackupError):
+                raise receiver
         return self.receivers(secrets)
 
 
@@ -93,7 +95,11 @@ def notify_options(command: Callable[..., Any]) -> Callable[..., Any]:
         page_url: str,
         **others: Any,
     ) -> Any:
-        typed = click.get_current_context().get_parameter_source("notify") is ParameterSource.COMMANDLINE
-        return command(*arguments, notify=NotifyOptions(notify, notify_file, ping, typed, page_url), **others)
+        is_explicit = (
+            click.get_current_context().get_parameter_source("notify") is ParameterSource.COMMANDLINE
+        )
+        return command(
+            *arguments, notify=NotifyOptions(notify, notify_file, ping, is_explicit, page_url), **others
+        )
 
     return with_receivers

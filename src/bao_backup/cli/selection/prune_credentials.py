@@ -1,4 +1,4 @@
-"""Finds the credentials that may delete in a target whose runs may not."""
+"""Finds the separate credentials for deleting in a target whose backup runs may not delete."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from bao_backup.wiring import store_of
 
 
 def pruner_of(source: ClusterSelection, target: str) -> Callable[[], Store] | None:
-    """Opens the document's target with the Secret of its `prune`. None unless that Secret is here."""
+    """Return a function that opens the target with its `prune` Secret, or None if that is unavailable."""
     if source.config is None or source.target is not None:
         return None
     settings, spec = load_document(source.config, source.cluster, source.secrets, Task.PRUNE, target)

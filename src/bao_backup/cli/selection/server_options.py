@@ -1,10 +1,9 @@
-"""Selects a server without a document: from options, or else from the variables of OpenBao and Vault.
+"""Selects a server and a token without a document, from options or the BAO_* and VAULT_* variables.
 
 Only manual commands use this. Jobs and managers never read these variables.
 
-Finds the token helper: the program that keeps the token of `bao login`, in place of a file.
-
-OpenBao's and Vault's own commands read its path from a file in HCL or JSON that holds nothing else.
+The token may also come from a token helper: a program that stores the token of `bao login` instead of a file.
+As in the `bao` and `vault` clients, its path is read from a dedicated HCL or JSON file.
 """
 
 from __future__ import annotations
@@ -39,7 +38,7 @@ allow_insecure_option = click.option(
     "--allow-insecure", is_flag=True, help="Allow plain HTTP to a server on another machine."
 )
 
-#: Where the file is by default, below the home directory: OpenBao's, then Vault's.
+#: The default files that name the token helper, in the home directory: OpenBao's, then Vault's.
 FILES = (".bao", ".vault")
 _VARIABLES = ("BAO_CONFIG_PATH", "VAULT_CONFIG_PATH")
 _COMMENT = re.compile(r"^[ \t]*/\*.*?\*/", re.MULTILINE | re.DOTALL)
@@ -71,12 +70,12 @@ _FILE = click.Path(path_type=Path, dir_okay=False)
 
 
 def server_options(address: str = "--address", *, login: bool = True) -> Callable[[_Command], _Command]:
-    """A decorator that adds the option `address` and those that belong to it, as the one argument `server`.
+    """Return a decorator that adds the server options, passed as the single argument `server`.
 
-    Without `login` there is no --token-file.
+    `address_option` is the name of the option for the address. Without `login` there is no --token-file.
     """
     token_help = "File with the token. Default: BAO_TOKEN, or the token of `bao login`."  # noqa: S105 - no secret
-    options = (
+    options = [
         click.option(
             address,
             "addresses",
@@ -95,25 +94,26 @@ def server_options(address: str = "--address", *, login: bool = True) -> Callabl
             metavar="NAME",
             help="Server name in the certificates. Default: BAO_TLS_SERVER_NAME.",
         ),
-        *([click.option("--token-file", type=_FILE, help=token_help)] if login else []),
-        allow_insecure_option,
-    )
+    ]
+    if login:
+        options.append(click.option("--token-file", type=_FILE, help=token_help))
+    options.append(allow_insecure_option)
 
-    def add(command: _Command) -> _Command:
+    def decorate(command: _Command) -> _Command:
         @functools.wraps(command)
-        def with_server(**given: Any) -> Any:
-            own = {field.name: given.pop(field.name, field.default) for field in fields(ServerOptions)}
-            return command(server=ServerOptions(**own), **given)
+        def with_server(**kwargs: Any) -> Any:
+            values = {field.name: kwargs.pop(field.name, field.default) for field in fields(ServerOptions)}
+            return command(server=ServerOptions(**values), **kwargs)
 
         for option in reversed(options):
             option(with_server)
         return with_server
 
-    return add
+    return decorate
 
 
 def select_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
-    """The servers and their certificates, with absolute paths. It has no addresses if none is named.
+    """Build the connection from options and variables, with absolute paths. It may have no addresses.
 
     Raises ConfigurationError for a client certificate without its key, and for the server of `browse`.
     """
@@ -137,7 +137,7 @@ def _absolute(path: Path | str) -> str:
 
 
 def require_connection(options: ServerOptions, environment: Mapping[str, str]) -> ConnectionSpec:
-    """As `select_connection`, for a command with --to. Raises ConfigurationError if no server is named."""
+    """Like `select_connection`, but raise ConfigurationError without an address. For commands with --to."""
     connection = select_connection(options, environment)
     if not connection.addresses:
         raise ConfigurationError(
@@ -154,10 +154,10 @@ def select_login(
     *,
     without_login: str = "",
 ) -> ServerAccess:
-    """These servers, with the place of the token in the order of OpenBao's own commands. It is not read yet.
+    """Find the token's source in the same order as the `bao` client, without reading the token yet.
 
-    Certificates are verified, whatever BAO_SKIP_VERIFY says. Raises ConfigurationError if there is no token.
-    Its hint ends with `without_login`, the command's way to do without one.
+    Certificates are verified regardless of BAO_SKIP_VERIFY. Raises ConfigurationError if there is no token.
+    Its hint ends with `no_login_hint`, which says how to run the command without a login.
     """
 
     def access(source: str, file: Path | str = "") -> ServerAccess:
@@ -169,9 +169,9 @@ def select_login(
     variable = _Variables(environment).named("TOKEN")
     if environment.get(variable):
         return replace(access(variable), token_variable=variable)
-    helper, named_by = find_token_helper(environment, home)
+    helper, config_file = find_token_helper(environment, home)
     if helper:
-        return replace(access(f"the token helper {helper} in {named_by}"), token_helper=helper)
+        return replace(access(f"the token helper {helper} in {config_file}"), token_helper=helper)
     if not (home / TOKEN_FILE).is_file():
         why = "no token found in --token-file, BAO_TOKEN, a token helper or ~/.vault-token"
         hint = "; ".join(filter(None, ("run bao login, or give --token-file FILE", without_login)))
@@ -182,11 +182,12 @@ def select_login(
 def select_server(
     options: ServerOptions, environment: Mapping[str, str], home: Path, *, without_login: str = ""
 ) -> SelectedServer | None:
-    """The servers and the login. None if no server is named.
+    """Return the servers and the login, or None if no server is specified.
 
     Raises ConfigurationError for an invalid address, and for a missing token.
     """
-    variables, connection = _Variables(environment), select_connection(options, environment)
+    variables = _Variables(environment)
+    connection = select_connection(options, environment)
     if not connection.addresses:
         return None
     for address in connection.addresses:
@@ -194,33 +195,39 @@ def select_server(
     skip_verify = variables.get(_SKIP_VERIFY).lower() in _TRUE
     login = select_login(connection, options, environment, home, without_login=without_login)
     settings = replace(login, skip_verify=skip_verify)
-    named, ca_variable = variables.named, "CACERT" if variables.get("CACERT") else "CAPATH"
+    variable_name = variables.named
+    ca_variable = "CACERT" if variables.get("CACERT") else "CAPATH"
     sources = (
-        ("address", " ".join(connection.addresses), "--address" if options.addresses else named("ADDR")),
+        (
+            "address",
+            " ".join(connection.addresses),
+            "--address" if options.addresses else variable_name("ADDR"),
+        ),
         (
             "ca",
             shown_name(connection.ca_file),
-            "--ca-file" if options.ca_file is not None else named(ca_variable),
+            "--ca-file" if options.ca_file is not None else variable_name(ca_variable),
         ),
         (
             "server name",
             connection.server_name,
-            "--server-name" if options.server_name else named("TLS_SERVER_NAME"),
+            "--server-name" if options.server_name else variable_name("TLS_SERVER_NAME"),
         ),
-        ("client certificate", shown_name(connection.client_cert_file), named("CLIENT_CERT")),
-        ("accepted certificates", "any" if skip_verify else "", named(_SKIP_VERIFY)),
+        ("client certificate", shown_name(connection.client_cert_file), variable_name("CLIENT_CERT")),
+        ("accepted certificates", "any" if skip_verify else "", variable_name(_SKIP_VERIFY)),
         ("token", "(not shown)", settings.login_source),
     )
     return SelectedServer(settings, tuple(source for source in sources if source[1]))
 
 
 def client_certificate(environment: Mapping[str, str]) -> tuple[str, str]:
-    """The files with the client certificate and its key; both empty if none is set.
+    """Return the paths of the client certificate and its key; both empty if neither is set.
 
     Raises ConfigurationError if only one of them is set.
     """
     variables = _Variables(environment)
-    certificate, key = variables.get("CLIENT_CERT"), variables.get("CLIENT_KEY")
+    certificate = variables.get("CLIENT_CERT")
+    key = variables.get("CLIENT_KEY")
     if bool(certificate) != bool(key):
         missing = variables.named("CLIENT_KEY" if certificate else "CLIENT_CERT")
         why = f"{missing} is not set"
@@ -229,7 +236,7 @@ def client_certificate(environment: Mapping[str, str]) -> tuple[str, str]:
 
 
 def refuse_server_options(options: ServerOptions) -> None:
-    """Raise ConfigurationError if options name a server although the document does."""
+    """Raise ConfigurationError if any server option is set. For runs whose document names the servers."""
     if options != ServerOptions():
         why = "the document names the servers, and server options only work with --target"
         raise ConfigurationError(
@@ -246,22 +253,22 @@ class _Variables:
         self._environment = environment
 
     def get(self, name: str) -> str:
-        """The value of BAO_<name>, or else of VAULT_<name>. Empty if neither is set."""
+        """Return the value of BAO_<name>, else of VAULT_<name>, else ""."""
         return self._environment.get(self.named(name), "")
 
     def named(self, name: str) -> str:
-        """The name of the variable that is used."""
+        """Return the first of BAO_<name> and VAULT_<name> that is set, or BAO_<name> if neither is."""
         names = [f"{prefix}{name}" for prefix in _PREFIXES]
-        return next((each for each in names if self._environment.get(each)), names[0])
+        return next((candidate for candidate in names if self._environment.get(candidate)), names[0])
 
 
 def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, str]:
-    """The path of the helper, and the file that names it. Both are empty if there is none.
+    """Return the token helper's path and the file that configures it; both empty if there is none.
 
     Raises ConfigurationError if the file cannot be read, or does not name a program by its absolute path.
     """
-    named = next((environment[name] for name in _VARIABLES if environment.get(name)), "")
-    files = [Path(named).expanduser()] if named else [home / name for name in FILES]
+    config_path = next((environment[name] for name in _VARIABLES if environment.get(name)), "")
+    files = [Path(config_path).expanduser()] if config_path else [home / name for name in FILES]
     for file in files:
         if helper := _read_helper(file):
             return helper, str(file)
@@ -269,18 +276,18 @@ def find_token_helper(environment: Mapping[str, str], home: Path) -> tuple[str, 
 
 
 def _read_helper(file: Path) -> str:
-    """The helper that the file names. Empty without one: other tools have files of the same name."""
+    """Return the `token_helper` setting of a file, or "": other tools use files of the same name."""
     doing = f"read the token helper from {file}"
     if may_be_secret(file):
-        return ""  # it may even be too long to look for
+        return ""  # it may even be too long to stat
     if not file.is_file():
         return ""
-    found = _SETTING.search(_COMMENT.sub("", read_text(file, doing)))
-    if found is None:
+    match = _SETTING.search(_COMMENT.sub("", read_text(file, doing)))
+    if match is None:
         return ""
     try:
-        # Both languages write such texts alike.
-        helper, _ = json.JSONDecoder().raw_decode(found[1])
+        # HCL and JSON quote such strings in the same way.
+        helper, _ = json.JSONDecoder().raw_decode(match[1])
     except (ValueError, RecursionError):
         helper = None
     if not isinstance(helper, str):

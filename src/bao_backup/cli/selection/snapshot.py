@@ -53,13 +53,13 @@ class NamedSnapshot:
         return f"{self.store.location}/{self.stored.key}" if self.store.location else self.stored.key
 
     def source(self, context: RunContext) -> SnapshotSource:
-        """The snapshot with its receipt, ready to be read."""
+        """Open the snapshot for reading, together with its receipt."""
         recorder = None if self.selected is None else self.selected.recorder
         return open_source(self.store, self.stored, context._replace(identities=self.identities), recorder)
 
 
 class Snapshots:
-    """The snapshots that one command reads. Each is looked up once, and a copy stands in for a broken one."""
+    """Resolves each snapshot that a command reads once, and fails over to a copy if one is broken."""
 
     def __init__(self, source: ClusterSelection) -> None:
         self._source = source
@@ -67,19 +67,23 @@ class Snapshots:
         self._copies: list[Copies] = []
 
     def read(self, work: Callable[[], T]) -> T:
-        """Return what `work` returns. It is repeated if a backup that it opened fails, and has a copy."""
+        """Return the result of `work`. If a backup that it opened fails, retry it with another copy."""
         return read_any(self._copies, work)
 
     def open(
         self, what: str, context: RunContext, *, partly: bool = False
     ) -> tuple[NamedSnapshot, SnapshotSource]:
-        """Open the file `what`, or else the backup with this key, in `read`. `partly` is as of `Copies`."""
+        """Open the local file `name`, or else the backup with this key.
+
+        Call it inside `with_failover`. `partial_read` is passed to the `open` method of the backup's copies.
+        """
         context = context._replace(identities=self._identities)
         if file := _find_file(what, self._source, self._identities):
             return file, file.source(context)
         if what not in self._found:
-            self._found[what] = find_copies(self._source, what, context)
-            self._copies.append(self._found[what][1])
+            selected, copies = find_copies(self._source, what, context)
+            self._found[what] = selected, copies
+            self._copies.append(copies)
         selected, copies = self._found[what]
         source = copies.open(lambda copy: copy.source(context), partly=partly)
         if copies.current.target.name != selected.target_name:
@@ -87,7 +91,7 @@ class Snapshots:
         return NamedSnapshot(source.store, source.stored, selected, self._identities), source
 
     def has_other_targets(self, what: str) -> bool:
-        """Whether a copy may stand in for this open snapshot."""
+        """Whether this opened snapshot can fail over to a copy in another target."""
         spec = self._found[what][0].spec if what in self._found else None
         return spec is not None and bool(spec.secondaries) and not self._source.target_name
 
@@ -107,50 +111,56 @@ class OpenSnapshot:
 
 
 class Opening:
-    """How a command opens snapshots: the selected backups and keys."""
+    """Opens and unseals snapshots with the backup selection and the keys of a command."""
 
     def __init__(self, backups: ClusterSelection, keys: KeySource, *, quiet: bool) -> None:
-        self.backups, self.keys, self.quiet = backups, keys, quiet
+        self.backups = backups
+        self.keys = keys
+        self.quiet = quiet
         self.snapshots = Snapshots(backups)
-        #: It keeps the keys for another copy: standard input has them only once.
+        #: Holds the keys for a failover, because standard input can be read only once.
         self._opener: Callable[[SnapshotSource], Unsealed] | None = None
 
     @contextmanager
     def open(self, what: str, *, listing: bool = False) -> Iterator[OpenSnapshot]:
-        """Find a snapshot and open it with the keys. Signals cancel the work inside."""
+        """Find a snapshot and open it with the keys. Within the context, a signal cancels the work."""
         with self.open_all(what, listing=listing) as (opened,):
             yield opened
 
     @contextmanager
     def open_all(self, *names: str, listing: bool = False) -> Iterator[tuple[OpenSnapshot, ...]]:
-        """Open several snapshots. Asks for keys again only if the previous ones do not open the next.
+        """Open several snapshots. Prompt for keys again only if the previous ones do not open the next.
 
-        `listing`: the block prints what it finds in a part, so the whole snapshots are verified. That happens
-        afterwards, to show what a damaged backup still has; but first where a copy would repeat the output.
+        Set `listing` if the caller prints data from a partial read: the snapshots are then verified in full.
+        This happens afterwards, to show what a damaged backup still has. If a failover is possible it happens
+        first, because the retry would repeat the output.
         """
-        with stopped_by_signals() as stop, reporter_for(quiet=self.quiet) as reporter:
-            context = RunContext(SystemClock(), stop, reporter)
+        with stopped_by_signals() as cancellation, reporter_for(quiet=self.quiet) as reporter:
+            context = RunContext(SystemClock(), cancellation, reporter)
 
             def unseal() -> tuple[OpenSnapshot, ...]:
-                found = [self.snapshots.open(name, context, partly=True) for name in names]
-                sources = [source for _, source in found]
-                self._opener = self._opener or self.keys.opener(stop, reporter)
-                unsealed = self.keys.unseal_all(sources, stop, reporter, opener=self._opener)
+                resolved = [self.snapshots.open(name, context, partly=True) for name in names]
+                sources = [source for _, source in resolved]
+                self._opener = self._opener or self.keys.opener(cancellation, reporter)
+                unsealed = self.keys.unseal_all(sources, cancellation, reporter, opener=self._opener)
                 return tuple(
-                    OpenSnapshot(*each, keys, reporter) for each, keys in zip(found, unsealed, strict=True)
+                    OpenSnapshot(snapshot, source, keys, reporter)
+                    for (snapshot, source), keys in zip(resolved, unsealed, strict=True)
                 )
 
             opened = self.snapshots.read(unseal)
             verify_first = any(map(self.snapshots.has_other_targets, names))
             sources = [snapshot.source for snapshot in opened]
-            for source in sources if listing and verify_first else ():
-                verify_listed(source)
+            if listing and verify_first:
+                for source in sources:
+                    verify_listed(source)
             with ExitStack() as stack:
                 for source in sources:
                     stack.enter_context(unless_damaged(source, SecretNotInBackupError, SealUnsupportedError))
                 yield opened
-            for source in sources if listing and not verify_first else ():
-                verify_listed(source)
+            if listing and not verify_first:
+                for source in sources:
+                    verify_listed(source)
 
 
 def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
@@ -168,7 +178,7 @@ def opening_options(command: Callable[..., Any]) -> Callable[..., Any]:
 
 
 def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
-    """Find the file `what`, or else the backup with this key (or "latest"). No copy stands in for it."""
+    """Find the local file `name`, or else the backup with this key (or "latest"), without failover."""
     identities = identities_in(source.identity_files)
     if file := _find_file(what, source, identities):
         return file
@@ -178,7 +188,7 @@ def find_snapshot(what: str, source: ClusterSelection) -> NamedSnapshot:
 
 
 def _find_file(what: str, source: ClusterSelection, identities: tuple[object, ...]) -> NamedSnapshot | None:
-    """The file `what`, or None. Raises ConfigurationError if there is no store to look in, either."""
+    """Return the local file `name`, or None. Raises ConfigurationError if there is no store either."""
     if os.path.isfile(what):
         if has_store(source) and (is_id(what) or what == LATEST):
             print_message(f"warning: reading the file ./{what}, not a stored backup; for that, give its key")
@@ -189,7 +199,7 @@ def _find_file(what: str, source: ClusterSelection, identities: tuple[object, ..
 
 
 def has_store(source: ClusterSelection) -> bool:
-    """Whether options, or the variables of a Job, say where backups are."""
+    """Whether the options or a Job's environment specify a store."""
     return source.config is not None or source.target is not None or "CLUSTER_NAME" in os.environ
 
 
@@ -206,7 +216,7 @@ def require_store(what: str, source: ClusterSelection) -> None:
 def write_statement(
     snapshot: NamedSnapshot, kind: AttestationKind, sha256: str, predicate: Predicate
 ) -> None:
-    """Write what a command found out beside the backup. Without the right to write, only print a warning."""
+    """Write an attestation next to a stored backup. If the store rejects it, only print a warning."""
     if snapshot.selected is not None:
         for warning in attest_beside(snapshot.selected, snapshot.stored.key, kind, sha256, predicate):
             print_message(f"warning: {warning}")

@@ -77,9 +77,9 @@ def select_backups(
     """Select one cluster's backups in the target, with the credentials of a task if there is one.
 
     With --target, one LIST checks that the cluster has backups. Otherwise the store gets no request yet.
-    With `others`, if `key` names a snapshot of another tool, the target needs no cluster with backups.
-    Of a document's several targets, it is the one with the backup `key`; with `stand_in`, a good copy of it.
-    With `tiers`, listings tell which backups are archived.
+    With `allow_foreign`, `key` may name another tool's snapshot, and the target then needs no cluster.
+    If the document has several targets, the one with the backup `key` is selected; with `failover`, one
+    with a good copy of it. With `tiers`, listings show which backups are archived.
 
     Raises:
         ConfigurationError: the options contradict each other, or several clusters match.
@@ -106,29 +106,30 @@ def select_backups(
         ):
             namespace, _, name = (source.cluster or "unnamed").rpartition("/")
             empty = SelectedBackups(target, namespace or "default", name, trusted=trusted, listed=())
-            is_other = _is_cluster_name(source.cluster or name) and find_other(
-                target.store, empty.prefix, key
-            )
-            if is_other and not _is_in_cluster_folder(target, is_other):
-                return empty
-        if (real := with_real_target(source)) == source:
+            if _is_cluster_name(source.cluster or name):
+                foreign = find_other(target.store, empty.prefix, key)
+                if foreign and not _is_in_cluster_folder(target, foreign):
+                    return empty
+        resolved = with_real_target(source)
+        if resolved == source:
             raise
-    return replace(_find_in_target(real, replace(open_url(real), tiers=tiers), key), trusted=trusted)
+    return replace(_find_in_target(resolved, replace(open_url(resolved), tiers=tiers), key), trusted=trusted)
 
 
 def _is_in_cluster_folder(target: OpenTarget, stored: Stored) -> bool:
     """Whether the object is one of our backups, which only looks foreign because the target is too deep."""
     if parse_key(stored.key, stored.key.rpartition("/")[0]) is None:
         return False
-    found = find_enclosing(target)
-    return found is not None and found.confirmed
+    enclosing = find_enclosing(target)
+    return enclosing is not None and enclosing.confirmed
 
 
 def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: bool) -> SelectedBackups:
-    """The cluster in the primary target, or in that of --target-name."""
+    """Select the configured cluster in its primary target, or in the one given by --target-name."""
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     if source.config is None:
-        settings, spec = load_settings(None, source.cluster, source.secrets), None
+        settings = load_settings(None, source.cluster, source.secrets)
+        spec = None
     else:
         settings, spec = load_document(
             source.config, source.cluster, source.secrets, task, source.target_name
@@ -150,8 +151,9 @@ def _of_configuration(source: ClusterSelection, task: Task | None, *, tiers: boo
 def _where_found(
     source: ClusterSelection, primary: SelectedBackups, lookup: Lookup, key: str, *, stand_in: bool
 ) -> SelectedBackups:
-    """The cluster in the target that has the backup `key`."""
-    copies, targets = lookup.find(key, stand_in=stand_in), lookup.targets
+    """Select the cluster in the target that has the backup `key`, or in the primary one if none has."""
+    copies = lookup.find(key, stand_in=stand_in)
+    targets = lookup.targets
     if copies is None:
         return replace(primary, lookup=lambda: lookup)
     _say_where(copies)
@@ -165,7 +167,7 @@ def _where_found(
 
 
 def selected_at(source: ClusterSelection, primary: SelectedBackups, target: ListedTarget) -> SelectedBackups:
-    """The cluster in a target of the lookup, with the listing that the lookup has."""
+    """Select the cluster in one of a lookup's targets, reusing the lookup's listing."""
     if target.name != primary.target_name:
         primary = select_backups(replace(source, target_name=target.name), tiers=primary.target.tiers)
     return replace(primary, listed=target.backups)
@@ -177,9 +179,10 @@ def _say_where(copies: Copies) -> None:
 
 
 def find_copies(source: ClusterSelection, key: str, context: RunContext) -> tuple[SelectedBackups, Copies]:
-    """The backup `key`, or another tool's snapshot, with the copies that may stand in for it.
+    """Find the backup `key`, or another tool's snapshot, and the copies that it can fail over to.
 
-    The first value is the cluster in the primary or the picked target. Raises as `select_backups`.
+    Return the cluster's backups in the primary or the selected target, and the copies. Raises the same errors
+    as `select_backups`.
     """
     if source.target is not None or key in {OLDEST, RANDOM}:
         selected = select_backups(source, key=key)
@@ -194,9 +197,9 @@ def find_copies(source: ClusterSelection, key: str, context: RunContext) -> tupl
 
 
 def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
-    """Select the named cluster, or else all of the target. One may have no backups.
+    """Select the named cluster, or else all clusters in the target. A cluster may have no backups.
 
-    A target without any backup gives the cluster that `backup` would write there. Listings have tiers.
+    For an empty target, return the cluster that `backup` would write there. Listings include storage tiers.
     """
     check_together(source)
     if source.target is None:
@@ -204,28 +207,33 @@ def select_every_cluster(source: ClusterSelection) -> list[SelectedBackups]:
     trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
     source = with_real_target(source)
     target = replace(open_target(source), tiers=True)
-    found = [] if source.cluster else _here(target, _every_cluster(target))
+    clusters = [] if source.cluster else _here(target, _every_cluster(target))
+    if not clusters:
+        return [SelectedBackups(target, *cluster_of_target(source), trusted=trusted)]
     return [
-        SelectedBackups(target, each.namespace, each.cluster, trusted=trusted, listed=each.backups)
-        for each in found
-    ] or [SelectedBackups(target, *cluster_of_target(source), trusted=trusted)]
+        SelectedBackups(target, cluster.namespace, cluster.cluster, trusted=trusted, listed=cluster.backups)
+        for cluster in clusters
+    ]
 
 
 def _find_in_target(source: ClusterSelection, target: OpenTarget, key: str) -> SelectedBackups:
+    """Select the cluster named by --cluster, the target's only one, or the one with the backup `key`."""
     if source.cluster:
         return _named(target, source.cluster)
-    found = _every_cluster(target)
-    here = _here(target, found)
-    if not here:
-        why, hint = _what_is_there(target, found)
+    clusters = _every_cluster(target)
+    candidates = _here(target, clusters)
+    if not candidates:
+        why, hint = _what_is_there(target, clusters)
         raise ObjectNotFoundError(f"find a cluster in {target.location}", why, hint=hint)
-    if len(here) > 1 and len(holders := [one for one in here if find_backups(one.backups, key)]) == 1:
-        here = holders  # the name of a backup tells its cluster
-    if len(here) > 1:
-        why, hint = _what_is_there(target, found)
+    if len(candidates) > 1:
+        with_backup = [cluster for cluster in candidates if find_backups(cluster.backups, key)]
+        if len(with_backup) == 1:
+            candidates = with_backup
+    if len(candidates) > 1:
+        why, hint = _what_is_there(target, clusters)
         raise ConfigurationError(f"choose a cluster of {target.location}", why, hint=hint)
-    (one,) = here
-    return SelectedBackups(target, one.namespace, one.cluster, listed=one.backups)
+    (match,) = candidates
+    return SelectedBackups(target, match.namespace, match.cluster, listed=match.backups)
 
 
 def open_target(source: ClusterSelection) -> OpenTarget:
@@ -243,7 +251,7 @@ def open_target(source: ClusterSelection) -> OpenTarget:
 
 
 def signing_file_of(run: RunSettings) -> str:
-    """The file with the signing key; empty where it is not here: people need not have it."""
+    """Return the signing key's path, or "" if it is not readable: users need not have the key."""
     return run.signing_key if run.signing_key and os.access(run.signing_key, os.R_OK) else ""
 
 
@@ -259,18 +267,18 @@ def _opened(settings: RunSettings) -> OpenTarget:
 
 
 def _settings_of_target(source: ClusterSelection) -> RunSettings:
-    """The settings of any cluster, if all clusters in the configuration have the same target."""
+    """Load settings that describe the selected target. Without --cluster, all clusters must share it."""
     if source.config is not None and source.target_name:
         return load_document(source.config, source.cluster, source.secrets, None, source.target_name)[0]
     if source.config is None or source.cluster is not None:
         return load_settings(source.config, source.cluster, source.secrets)
-    every = load_settings_of_all(source.config, source.secrets)
-    targets = {_place_of(settings): settings for settings in every}
+    all_settings = load_settings_of_all(source.config, source.secrets)
+    targets = {_place_of(settings): settings for settings in all_settings}
     if len(targets) > 1:
         why = f"its clusters have {len(targets)} different targets"
         hint = "select one cluster with --cluster, or give --target"
         raise ConfigurationError(f"choose a target of {source.config}", why, hint=hint)
-    return every[0]
+    return all_settings[0]
 
 
 def _place_of(settings: RunSettings) -> tuple[str, ...]:
@@ -280,27 +288,27 @@ def _place_of(settings: RunSettings) -> tuple[str, ...]:
 
 
 def _every_cluster(target: OpenTarget) -> tuple[ClusterBackups, ...]:
-    """List all clusters. The least rights that `policy` prints do not allow this: they end at one cluster."""
-    loose: list[Stored] = []
+    """List all clusters in the target. The least-privilege permissions from `policy` do not allow this."""
+    top_level_backups: list[Stored] = []
 
     def objects() -> Iterator[Stored]:
         for stored in target.objects(target.path_prefix):
-            if not loose and parse_key(stored.key, target.path_prefix):
-                loose.append(stored)
+            if not top_level_backups and parse_key(stored.key, target.path_prefix):
+                top_level_backups.append(stored)
             yield stored
 
     try:
-        found = catalogue_of_all(objects(), target.path_prefix)
+        clusters = catalogue_of_all(objects(), target.path_prefix)
     except StorageDeniedError as error:
         hint = f"name the cluster with --cluster, so that only its folder is listed; or {error.hint}"
         raise type(error)(error.doing, error.why, hint=hint, details=error.details) from error
-    if loose and _here(target, found) and (outer := find_enclosing(target)):
-        warn_of_nesting(outer)
-    return found
+    if top_level_backups and _here(target, clusters) and (enclosing := find_enclosing(target)):
+        warn_of_nesting(enclosing)
+    return clusters
 
 
 def _named(target: OpenTarget, cluster: str) -> SelectedBackups:
-    """Find a named cluster. An unknown name is an error: a typo must not look like an empty catalogue."""
+    """Select a cluster by name. An unknown name is an error: a typo must not look like an empty catalog."""
     namespace, _, name = cluster.rpartition("/")
     selected = SelectedBackups(target, namespace or "default", name)
     listed = selected.backups() if _is_cluster_name(cluster) else ()
@@ -321,50 +329,52 @@ def _is_cluster_name(cluster: str) -> bool:
 
 
 def elsewhere(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple[str, ...]:
-    """URLs of targets with longer path prefixes, in which backups were found, ready for `--target`."""
+    """Return quoted --target URLs for the clusters that were found under a longer path prefix."""
 
-    def target_of(cluster: ClusterBackups) -> Target:
+    def nested_target(cluster: ClusterBackups) -> Target:
         folder = cluster.backups[0].key.rpartition("/")[0]
         written = target_as_written(target, folder, cluster.backups)
         return written or msgspec.structs.replace(target.target, path_prefix=cluster.path_prefix)
 
-    longer = {cluster.path_prefix: cluster for cluster in found if cluster.path_prefix != target.path_prefix}
-    return tuple(f'"{format_target_url(target_of(longer[prefix]))}"' for prefix in sorted(longer))
+    by_prefix = {
+        cluster.path_prefix: cluster for cluster in found if cluster.path_prefix != target.path_prefix
+    }
+    return tuple(f'"{format_target_url(nested_target(by_prefix[prefix]))}"' for prefix in sorted(by_prefix))
 
 
 def _here(target: OpenTarget, found: Sequence[ClusterBackups]) -> list[ClusterBackups]:
-    return [each for each in found if each.path_prefix == target.path_prefix]
+    """Return the clusters directly under the target's path prefix."""
+    return [cluster for cluster in found if cluster.path_prefix == target.path_prefix]
 
 
 def _instead_of(target: OpenTarget, found: Sequence[ClusterBackups], name: str) -> tuple[str, str]:
-    """Explain a missing cluster. One with the same name, in any namespace or prefix, is the likely one."""
+    """Return (why, hint) for a missing cluster. Suggest a namesake in another namespace or prefix."""
     namesakes = [cluster for cluster in found if cluster.cluster == name.lower()]
     if len(namesakes) != 1:
         return _what_is_there(target, found)
     other = f"{namesakes[0].namespace}/{namesakes[0].cluster}"
-    if places := elsewhere(target, namesakes):
+    if urls := elsewhere(target, namesakes):
         why = f"the backups of {other} are below a longer prefix"
-        return why, f"give --target {places[0]} --cluster {other}"
+        return why, f"give --target {urls[0]} --cluster {other}"
     return _what_is_there(target, found)[0], f"did you mean --cluster {other}?"
 
 
 def _what_is_there(target: OpenTarget, found: Sequence[ClusterBackups]) -> tuple[str, str]:
-    """Explain why no cluster was selected, and the next step."""
-    names = [f"{each.namespace}/{each.cluster}" for each in _here(target, found)]
+    """Return (why, hint) that describe what the target holds, when no cluster could be selected."""
+    names = [f"{cluster.namespace}/{cluster.cluster}" for cluster in _here(target, found)]
     if names:
         if len(names) == 1:
             return f"there is {names[0]}", f"select it with --cluster {names[0]}"
         return f"there are {_some(names)}", "name one of them with --cluster"
-    places = elsewhere(target, found)
-    if places:
-        return "the target itself has no backups", f"backups are below {_some(places)}: give that as --target"
-    return "the target has no backups of any cluster", describe_others(
-        target
-    ) or "check the bucket and the prefix"
+    urls = elsewhere(target, found)
+    if urls:
+        return "the target itself has no backups", f"backups are below {_some(urls)}: give that as --target"
+    hint = describe_others(target) or "check the bucket and the prefix"
+    return "the target has no backups of any cluster", hint
 
 
 def describe_others(target: OpenTarget) -> str:
-    """What to do with snapshots of other tools. Empty if the start of the target's listing shows none."""
+    """Return a hint about other tools' snapshots, or "" if the start of the listing has none."""
     try:
         first = next(other_snapshots(islice(target.store.list(target.path_prefix), _SEARCHED)), None)
     except StorageDeniedError:

@@ -1,4 +1,4 @@
-"""Turns a folder that was typed as a target into its URL."""
+"""Normalises what a user types as a target, such as a folder, into a target URL."""
 
 from __future__ import annotations
 
@@ -16,29 +16,32 @@ _AZURE_LOCATION = re.compile(r"azure://(?P<account>[a-z0-9]+)/(?P<path>[^?]+)\?(
 
 
 def url_of_option(target: str) -> str:
-    """The URL for the value of --target. What is neither a folder nor spelled like one stays as it is."""
+    """Convert the value of --target to a URL. A value that is no URL or folder is returned unchanged."""
     if "://" not in target and not may_be_secret(target):
         target = target_url_of(target, os.environ)
     return _without_azure_account(folder_of_url(target) or target)
 
 
 def _without_azure_account(url: str) -> str:
-    """Messages print azure://ACCOUNT/CONTAINER. An endpoint that ends in the account shows that form."""
-    found = _AZURE_LOCATION.fullmatch(url)
-    options = parse_qs(found["options"]) if found else {}
-    if found and any(
-        given.rstrip("/").endswith(f"/{found['account']}") for given in options.get("endpoint", ())
-    ):
-        return f"azure://{found['path']}?{found['options']}"
+    """Remove the account from azure://ACCOUNT/CONTAINER, the form that messages print.
+
+    That form is recognised by an endpoint that ends in the account's name.
+    """
+    match = _AZURE_LOCATION.fullmatch(url)
+    if match is None:
+        return url
+    endpoints = parse_qs(match["options"]).get("endpoint", ())
+    if any(endpoint.rstrip("/").endswith(f"/{match['account']}") for endpoint in endpoints):
+        return f"azure://{match['path']}?{match['options']}"
     return url
 
 
 def folder_of_url(text: str) -> str:
-    """The URL of the cluster's folder, if the text is the URL of a backup or its receipt. Otherwise empty."""
-    path, mark, options = text.partition("?")
+    """Return the URL of the cluster's folder for the URL of a backup or its receipt, otherwise ""."""
+    path, separator, options = text.partition("?")
     if "://" not in path or not backup_path(path):
         return ""
-    return f"{path.rstrip('/').rpartition('/')[0]}{mark}{options}"
+    return f"{path.rstrip('/').rpartition('/')[0]}{separator}{options}"
 
 
 def _is_backup_file(path: str) -> bool:
@@ -46,12 +49,17 @@ def _is_backup_file(path: str) -> bool:
 
 
 def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
-    """The URL of a typed target. No shell has seen it, so a folder may have quotes, `~` and variables."""
+    """Convert a typed folder to a file:// URL, handling quotes, `~` and variables as a shell would.
+
+    Any other text is returned as it is, without its quotes.
+    """
     if len(answer) > 1 and answer[0] == answer[-1] and answer[0] in "\"'":
         answer = answer[1:-1]
-    path, mark, options = answer, "", ""
+    path = answer
+    separator = ""
+    options = ""
     if answer.startswith("file://"):
-        escaped, mark, options = answer.removeprefix("file://").partition("?")
+        escaped, separator, options = answer.removeprefix("file://").partition("?")
         path = unquote(escaped)
         if "#" in escaped or not re.search(r"^[.~]|\$", path):
             return answer
@@ -61,9 +69,7 @@ def target_url_of(answer: str, environment: Mapping[str, str]) -> str:
         expanded = _VARIABLE.sub(lambda name: environment.get(name[1] or name[2], name[0]), path)
         path = os.path.expanduser(expanded)
     if path.startswith(("~", "$")) or "://" in path:
-        why, hint = (
-            "the ~ or $VARIABLE at its start does not expand to a folder",
-            "type the folder's full path, or a URL",
-        )
+        why = "the ~ or $VARIABLE at its start does not expand to a folder"
+        hint = "type the folder's full path, or a URL"
         raise ConfigurationError("read the target", why, hint=hint)
-    return f"file://{quote(os.path.abspath(path), errors='surrogateescape')}{mark}{options}"
+    return f"file://{quote(os.path.abspath(path), errors='surrogateescape')}{separator}{options}"

@@ -18,8 +18,8 @@ from bao_backup.flows.leader import LeaderRetryPolicy
 from bao_backup.terminal.confirm import is_terminal
 
 P = TypeVar("P", bound=LeaderRetryPolicy)
-#: Seconds that a person at a terminal waits for a server that refuses connections: perhaps it is starting,
-#: more often the port is wrong.
+#: How long an interactive run waits for a server that refuses connections. It may be starting, but more often
+#: the port is wrong.
 REFUSED_WAIT = 20.0
 
 wait_option = click.option(
@@ -36,16 +36,16 @@ class Seconds(click.FloatRange):
     name = "duration"
 
     def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> Any:
-        """The seconds. Raises ConfigurationError for a wrong unit, and click's error for a wrong number."""
+        """Convert to seconds. Raises ConfigurationError for a bad unit, or click's error for a bad number."""
         if isinstance(value, str) and value[-1:].isalpha():
             value = parse_duration(value).total_seconds()
         return super().convert(value, param, ctx)
 
 
 def retry_policy(kind: type[P], wait: str | None) -> P:
-    """The policy that `--wait` asks for. Without it, a person hears of a wrong address at once.
+    """Build the retry policy for `--wait`. Without that option, a wrong address fails immediately.
 
-    Raises ConfigurationError if `wait` is no duration.
+    Raises ConfigurationError if `wait` is not a valid duration.
     """
     if wait is None:
         return kind(wrong_address_wait=0.0, refused_wait=REFUSED_WAIT if is_terminal() else inf)
@@ -59,7 +59,7 @@ def retry_policy(kind: type[P], wait: str | None) -> P:
 
 
 def seconds_of(timeout: str | None) -> float | None:
-    """The seconds of `--timeout`. None without it. Raises ConfigurationError if it is no duration."""
+    """Parse `--timeout` into seconds, or return None if unset. Raises ConfigurationError if invalid."""
     if timeout is None:
         return None
     duration = parse_duration(timeout)
@@ -69,7 +69,7 @@ def seconds_of(timeout: str | None) -> float | None:
 
 
 def longest_pause(source: ClusterSelection) -> float:
-    """How many seconds a task may make no progress: as long as a whole backup of its cluster may take."""
+    """Return how many seconds a task may go without progress: the deadline of its cluster's backups."""
     if source.config is not None and source.target is None:
         # The task reports a document that cannot be read.
         with suppress(BaoBackupError), open_document(source.config, source.cluster) as document:

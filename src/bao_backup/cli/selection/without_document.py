@@ -21,7 +21,7 @@ DEFAULT_CLUSTER = "default/openbao"
 
 
 def cluster_of_target(source: ClusterSelection) -> tuple[str, str]:
-    """The namespace and the name of the cluster that is backed up to `--target`."""
+    """Return the namespace and name of the cluster that is backed up to `--target`."""
     namespace, _, name = (source.cluster or DEFAULT_CLUSTER).rpartition("/")
     return namespace or "default", name
 
@@ -51,7 +51,7 @@ def settings_of_target(source: ClusterSelection, options: ServerOptions) -> RunS
 def find_server(options: ServerOptions) -> SelectedServer | None:
     """Find the server in the options, or in the variables of this shell.
 
-    Only here may a server have any certificate: a restore always verifies it.
+    Only here does BAO_SKIP_VERIFY apply: a restore always verifies the server's certificate.
     """
     server = select_server(options, os.environ, Path.home())
     if server is not None and server.settings.skip_verify:

@@ -146,25 +146,26 @@ def init_command(
         raise ConfigurationError(
             DOING, f"{file} already exists", hint="edit that file, or choose another --file"
         )
-    next_slots("@daily", time_zone)  # no question can correct the zone, so it fails before the first one
-    ask = Questions(interactive=not non_interactive and is_terminal())
-    secrets, files = file.parent / "secrets", NewFiles()
-    connection = _ask_server(ask, server)
-    logins = LoginQuestion(ask, connection, server, secrets)
+    next_slots("@daily", time_zone)  # validate the zone first: no prompt can correct it
+    prompter = Questions(interactive=not non_interactive and is_terminal())
+    secrets = file.parent / "secrets"
+    files = NewFiles()
+    connection = _ask_server(prompter, server)
+    login_prompt = LoginQuestion(prompter, connection, server, secrets)
     question = f"Login method ({', '.join(METHODS)})"
     method = AuthMethod(
-        ask.until_tried(question, login, "--login", logins.attempt, offer=True, keep_offer=True)
+        prompter.until_tried(question, login, "--login", login_prompt.attempt, offer=True, keep_offer=True)
     )
     auth = Auth(method=method, secret_ref=SecretName(name=secret_of(method)))
-    files.add_secret(secrets / auth.secret, logins.credentials)
-    store = _ask_target(ask, target, files, secrets)
-    schedule = ask.until_tried(
+    files.add_secret(secrets / auth.secret, login_prompt.credentials)
+    store = _ask_target(prompter, target, files, secrets)
+    schedule = prompter.until_tried(
         "Schedule (cron)", schedule, "--schedule", lambda text: next_slots(text, time_zone), offer=True
     )
     backup = {"schedule": schedule, "timeZone": time_zone, "auth": auth, "target": store}
-    text = format_document(connection, {**backup, "retention": _ask_retention(ask, keep)})
+    text = format_document(connection, {**backup, "retention": _ask_retention(prompter, keep)})
     document = parse_cluster(yaml.safe_load(text), strict=True)
-    if receivers := ask_receivers(notify, interactive=ask.interactive):
+    if receivers := ask_receivers(notify, interactive=prompter.interactive):
         files.add_secret(secrets / SECRET, receivers)
         print_message(f"serve will send notifications; for cron jobs, add --notify-file {secrets / SECRET}")
     if not secrets.exists():
@@ -179,37 +180,40 @@ def init_command(
 
 
 def _ask_server(ask: Questions, options: ServerOptions) -> ConnectionSpec:
-    given = select_connection(options, os.environ)
+    connection = select_connection(options, os.environ)
 
-    def at(addresses: str) -> ConnectionSpec:
-        return replace(given, addresses=tuple(addresses.split()))
+    def with_addresses(addresses: str) -> ConnectionSpec:
+        return replace(connection, addresses=tuple(addresses.split()))
 
-    addresses = " ".join(given.addresses)
-    return at(
-        ask.until_tried("Address of the server", addresses, "--address", lambda text: try_server(at(text)))
+    addresses = ask.until_tried(
+        "Address of the server",
+        " ".join(connection.addresses),
+        "--address",
+        lambda text: try_server(with_addresses(text)),
     )
+    return with_addresses(addresses)
 
 
 def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Path) -> dict[str, Any]:
-    """The fields of the target. Keys that a person types are added to `files`."""
+    """Prompt for the target, and return its fields. Keys that the user enters are added to `files`."""
     keys: dict[str, str] = {}
 
-    def reach(answer: str) -> str:
+    def validate(answer: str) -> str:
         url = target_url_of(answer, os.environ)
         keys.clear()
         if ask.interactive:
             keys.update({name: ask.secret(f"Store: {name}") for name in missing_keys(url, os.environ)})
         return try_target(url, {**os.environ, **keys})
 
-    answer = ask.until_tried("Target, as s3://bucket/prefix or a folder", given, "--target", reach)
+    answer = ask.until_tried("Target, as s3://bucket/prefix or a folder", given, "--target", validate)
     url = target_url_of(answer, os.environ)
-    of_shell = find_credentials(os.environ)
-    target = target_fields(url, of_shell.pop("region", ""))
+    environment_credentials = find_credentials(os.environ)
+    target = target_fields(url, environment_credentials.pop("region", ""))
     if keys:
         secret = f"{NAME}-store"
         target["credentialsSecretRef"] = {"name": secret}
         files.add_secret(secrets / secret, keys)
-    elif of_shell and not url.startswith("file:"):
+    elif environment_credentials and not url.startswith("file:"):
         print_message(
             "the store's credentials were not saved: every command, including serve, needs them in its"
             " environment"
@@ -218,13 +222,14 @@ def _ask_target(ask: Questions, given: str | None, files: NewFiles, secrets: Pat
 
 
 def _ask_retention(ask: Questions, given: dict[str, int]) -> dict[str, int]:
-    """The fields of the retention policy. Without any, no backup is deleted."""
-    retention, kept = {}, []
+    """Prompt for the retention policy, and return its fields. Without any, no backup is deleted."""
+    retention = {}
+    kept = []
     for rule in ("daily", "weekly", "monthly"):
         if count := ask.count(f"Number of {rule} backups to keep", given[f"keep_{rule}"]):
             retention[f"keep{rule.title()}"] = count
             kept.append(f"{count} {rule}")
-    # By periods alone, a backup after an accident would delete that day's backup from before it.
+    # Without minKeep, a backup taken after an accident would displace the same day's earlier backup.
     if retention and (newest := given["min_keep"]):
         retention["minKeep"] = newest
         kept.insert(0, f"the newest {newest}")

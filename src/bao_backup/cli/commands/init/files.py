@@ -24,12 +24,14 @@ class NewFiles:
         self._made: list[Path] = []
 
     def add(self, file: Path, text: str, mode: int = SECRET) -> None:
-        """Add a file. Raises ConfigurationError if it exists with another text."""
+        """Add a file. Raises ConfigurationError if it exists with different content."""
         try:
-            same = not file.exists() or file.read_text(encoding="utf-8", errors="replace") == text
+            is_new_or_identical = (
+                not file.exists() or file.read_text(encoding="utf-8", errors="replace") == text
+            )
         except OSError as error:
             raise _failed(f"read {file}", error) from error
-        if not same:
+        if not is_new_or_identical:
             hint = "remove the file, or choose a --file in another folder"
             why = "the file already exists with different content"
             raise ConfigurationError(f"write {file}", why, hint=hint)
@@ -41,7 +43,7 @@ class NewFiles:
             self.add(folder / key, f"{value}\n")
 
     def write(self) -> None:
-        """Write all files. Raises ConfigurationError after it has removed what it made."""
+        """Write all files. On failure, remove everything created so far, and raise ConfigurationError."""
         try:
             for file, (text, mode) in self._files.items():
                 if not file.exists():
@@ -52,7 +54,7 @@ class NewFiles:
 
     def _write(self, file: Path, text: str, mode: int) -> None:
         try:
-            for folder in reversed([each for each in file.parents if not each.exists()]):
+            for folder in reversed([ancestor for ancestor in file.parents if not ancestor.exists()]):
                 self._make_folder(folder)
             descriptor = open_file(file, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
             self._made.append(file)
@@ -66,16 +68,19 @@ class NewFiles:
         with opened_folder(folder.parent) as parent:
             make_folder(parent, folder.name, _FOLDER, folder.parent)
             self._made.append(folder)
-            created = os.open(folder.name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
+            descriptor = os.open(folder.name, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW, dir_fd=parent)
             try:
-                share_with_group(created, parent)
+                share_with_group(descriptor, parent)
             finally:
-                os.close(created)
+                os.close(descriptor)
 
     def _remove(self) -> None:
-        for made in reversed(self._made):
+        for path in reversed(self._made):
             with suppress(OSError):  # a folder in which somebody else has put a file stays
-                made.rmdir() if made.is_dir() else made.unlink()
+                if path.is_dir():
+                    path.rmdir()
+                else:
+                    path.unlink()
 
 
 def _failed(doing: str, error: OSError) -> ConfigurationError:

@@ -1,4 +1,4 @@
-"""The login of `init`: finds or asks for its credentials, and tries them at the server."""
+"""The login step of `init`: finds or prompts for credentials, and tests them against the server."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from bao_backup.core.server.auth_methods import AuthMethod
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import connect
 
-#: The methods whose credentials a person can type, with the keys of their Secrets.
+#: The methods whose credentials the user can type, with the keys of their Secrets.
 METHODS: Mapping[str, tuple[str, ...]] = {
     AuthMethod.TOKEN.value: ("token",),
     AuthMethod.APPROLE.value: ("role_id", "secret_id"),
@@ -31,12 +31,12 @@ METHODS: Mapping[str, tuple[str, ...]] = {
 
 
 def secret_of(method: AuthMethod) -> str:
-    """The name of the Secret with this method's credentials."""
+    """Return the name of the Secret with this method's credentials."""
     return f"openbao-{method}"
 
 
 class LoginQuestion:
-    """Tries one login after the other. `credentials` are those of the last one, unless it has files."""
+    """Tests login methods. `credentials` holds those of the last attempt, unless its Secret has them."""
 
     def __init__(
         self, ask: Questions, connection: ConnectionSpec, options: ServerOptions, secrets: Path
@@ -49,9 +49,9 @@ class LoginQuestion:
         self.credentials: dict[str, str] = {}
 
     def attempt(self, name: str) -> str:
-        """Log in by this method, and return a sentence about it. Raises ConfigurationError, LoginError."""
+        """Log in with this method, and return a status message. Raises ConfigurationError or LoginError."""
         if name not in METHODS:
-            # The answer is not repeated: somebody may have pasted a token.
+            # Do not echo the answer: the user may have pasted a token.
             hint = f"choose one of {', '.join(METHODS)}; set any other method in spec.backup.auth afterwards"
             raise ConfigurationError(DOING, "init does not support this login method", hint=hint)
         method = AuthMethod(name)
@@ -66,15 +66,15 @@ class LoginQuestion:
                 f"reading the login from {folder}; at a terminal, init prompts for it if that folder is empty"
             )
             return self._log_in(method, folder)
-        # Logins read files, and nothing is written beside the document until every answer works.
-        with tempfile.TemporaryDirectory() as private:
+        # Logins read files, and nothing is written next to the document until every answer works.
+        with tempfile.TemporaryDirectory() as temporary:
             files = NewFiles()
-            files.add_secret(Path(private), self.credentials)
+            files.add_secret(Path(temporary), self.credentials)
             files.write()
-            return self._log_in(method, Path(private))
+            return self._log_in(method, Path(temporary))
 
     def _find_token(self) -> str:
-        """The token of the shell. A person types one if there is none, or if it has failed."""
+        """Return the user's existing token. Prompt for one if there is none, or if it was already tried."""
         if not self._tried_shell:
             self._tried_shell = True
             try:
@@ -94,7 +94,7 @@ class LoginQuestion:
         bao.login(leader)
         try:
             # Raises for a token that the server does not know.
-            rights = bao.capabilities(leader, [SNAPSHOT_PATH])
+            capabilities = bao.capabilities(leader, [SNAPSHOT_PATH])
             facts = bao.login_facts(leader) if method is AuthMethod.TOKEN else None
         finally:
             try:
@@ -102,11 +102,11 @@ class LoginQuestion:
             except LoginError as error:
                 print_message(f"warning: {error.message}")
         line = judge_token(facts) if facts and facts.known else judge_login(method, leader.address)
-        return "login: " + "; ".join(filter(None, (line.words, line.remedy, _advise(rights))))
+        return "login: " + "; ".join(filter(None, (line.words, line.remedy, _advise(capabilities))))
 
 
 def _advise(rights: Capabilities) -> str:
-    """What the login still needs for a backup. Empty if it may read snapshots."""
+    """Return a hint about the login's missing permissions, or "" if it may read snapshots."""
     if rights is None:
         return "cannot read its permissions: bao-backup check shows whether it can take snapshots"
     if rights[SNAPSHOT_PATH] & {"read", "root"}:

@@ -1,8 +1,6 @@
-"""Asks the questions of `init` on a terminal, and repeats one whose answer does not work.
+"""The prompts of `init`, the tests that validate each answer, and the resulting document.
 
-The question of `init` who should be told when backups fail.
-
-The answers of `init`, the tests of each answer, and the document that they make.
+On a terminal, a prompt is repeated until its answer passes the test.
 """
 
 from __future__ import annotations
@@ -61,13 +59,13 @@ def _parse_count(text: str) -> int:
 
 
 class Questions:
-    """Takes each answer from its option, or else asks for it."""
+    """Takes each answer from its option, or else prompts for it."""
 
     def __init__(self, *, interactive: bool) -> None:
         self.interactive = interactive
 
     def answer(self, question: str, given: str | None, option: str, *, default: str | None = None) -> str:
-        """The option's value, or else the answer to the question."""
+        """Return the option's value if it is set, or else prompt for one."""
         if given:
             return given
         if not self.interactive:
@@ -77,11 +75,11 @@ class Questions:
         return self._prompt(question, default=default or "")
 
     def secret(self, question: str) -> str:
-        """Ask for a secret, and return it without surrounding white space. The input is not shown."""
+        """Prompt for a secret without echo, and return it stripped of whitespace."""
         return self._prompt(question, hidden=True)
 
     def count(self, question: str, given: int) -> int:
-        """A number of backups to keep. `given` is the default of the question."""
+        """Prompt for a number of backups to keep. Return `default` if not interactive."""
         if not self.interactive:
             return given
         count: int = click.prompt(question, default=given, value_proc=_parse_count, err=True)
@@ -106,39 +104,42 @@ class Questions:
         offer: bool = False,
         keep_offer: bool = False,
     ) -> str:
-        """Repeat the question until `attempt` accepts the answer. `offer`: `given` is only the default.
+        """Prompt until `validate` accepts the answer, print its message, and return the answer.
 
-        A refused answer is not offered again, unless `keep_offer`: a further answer may have been wrong.
+        With `as_default`, `option_value` is only the prompt's default. A rejected default is not offered
+        again, unless `keep_default` is set because the mistake may be in a follow-up answer.
         """
-        proposal = given if offer and self.interactive else None
+        default = given if offer and self.interactive else None
         while True:
-            text = self.answer(question, None if proposal else given, option, default=proposal)
+            text = self.answer(question, None if default else given, option, default=default)
             try:
                 print_message(attempt(text))
             except BaoBackupError as error:
                 if not self.interactive:
                     raise
                 print_error(error)
-                given, proposal = None, proposal if keep_offer or text != proposal else None
+                given = None
+                if text == default and not keep_offer:
+                    default = None
             else:
                 return text
 
 
 def ask_receivers(given: Sequence[str], *, interactive: bool) -> dict[str, str]:
-    """Name -> URL of the receivers. Each has accepted a trial message."""
+    """Return the tested receivers as name -> URL, from --notify or else from a prompt."""
     if given:
         return _tried(given)
     while interactive:
         try:
-            return _tried(
-                [click.prompt(_QUESTION, default="", show_default=False, hide_input=True, err=True)]
-            )
+            url = click.prompt(_QUESTION, default="", show_default=False, hide_input=True, err=True)
+            return _tried([url])
         except BaoBackupError as error:
             print_error(error)
     return _tried(())
 
 
 def _tried(lines: Sequence[str]) -> dict[str, str]:
+    """Parse the receivers, send each a test message, and return their URLs by name."""
     receivers = parse_receivers(lines)
     for receiver in receivers:
         notifier = open_notifier(receiver)
@@ -146,11 +147,11 @@ def _tried(lines: Sequence[str]) -> dict[str, str]:
         print_message(f"the receiver {receiver.name} ({notifier.role}): {outcome}")
     if not receivers:
         print_message("nobody is notified when backups fail; to add a receiver, pass --notify to serve")
-    return {each.name: each.url for each in receivers}
+    return {receiver.name: receiver.url for receiver in receivers}
 
 
 def format_document(connection: ConnectionSpec, backup: Mapping[str, Any]) -> str:
-    """The document as YAML, with comments. `backup` is `spec.backup`; its empty fields are left out."""
+    """Format the document as commented YAML. `backup` is `spec.backup`; its empty fields are omitted."""
     spec = {"connection": connection, "backup": {name: value for name, value in backup.items() if value}}
     document = {"apiVersion": API_VERSION, "kind": CLUSTER_KIND, "metadata": {"name": NAME}, "spec": spec}
     text = yaml.safe_dump(msgspec.to_builtins(document), sort_keys=False, width=100, allow_unicode=True)
@@ -161,7 +162,11 @@ def format_document(connection: ConnectionSpec, backup: Mapping[str, Any]) -> st
 
 
 def target_fields(url: str, region: str) -> dict[str, Any]:
-    """The target of a URL. `region` is the shell's, for a URL without one: a service may lack it."""
+    """Return the document fields for a target URL.
+
+    `region` comes from the user's environment. It is written if the URL has none, because a service's
+    environment may not have it.
+    """
     parsed = parse_target_url(url)
     # The provider is written even if it is the default: people read the document.
     target = {"provider": str(parsed.provider), **msgspec.to_builtins(parsed)}
@@ -172,13 +177,13 @@ def target_fields(url: str, region: str) -> dict[str, Any]:
 
 
 def try_server(connection: ConnectionSpec) -> str:
-    """Find the leader, and return a sentence about it. Raises ConfigurationError, LeaderError."""
+    """Find the leader, and return a status message. Raises ConfigurationError or LeaderError."""
     leader = connect(ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN))).find_leader()
     return f"the leader is {leader.address}, version {leader.version or 'unknown'}"
 
 
 def try_target(url: str, credentials: Mapping[str, str]) -> str:
-    """List the target, and return a sentence about it. Raises ConfigurationError, StorageError."""
+    """List the target, and return a status message. Raises ConfigurationError or StorageError."""
     target = parse_target_url(url)
     store = open_store(target, credentials)
     prefix = target.path_prefix.strip("/")
@@ -187,16 +192,18 @@ def try_target(url: str, credentials: Mapping[str, str]) -> str:
 
 
 def missing_keys(url: str, environment: Mapping[str, str]) -> tuple[str, ...]:
-    """The names of the keys to ask for, if the environment has no credentials for the target."""
+    """Return the names of the credentials to prompt for, if the environment has none for the target."""
     target = parse_target_url(url)
     facts = target.provider.facts
-    found = find_credentials(environment).keys() & facts.credentials.keys()
-    return () if found - {"region"} or target.role_arn else facts.personal_keys
+    available = find_credentials(environment).keys() & facts.credentials.keys()
+    return () if available - {"region"} or target.role_arn else facts.personal_keys
 
 
 def next_slots(schedule: str, time_zone: str) -> str:
-    """The next times of a schedule. Raises ConfigurationError."""
-    parsed, moment, slots = Schedule.parse(schedule, time_zone), datetime.now(UTC), list[str]()
+    """Describe when the schedule next runs. Raises ConfigurationError if it is invalid."""
+    parsed = Schedule.parse(schedule, time_zone)
+    moment = datetime.now(UTC)
+    slots = []
     for _ in range(SLOTS):
         moment = parsed.next_after(moment)
         slots.append(time_in_words(moment))
