@@ -1,7 +1,7 @@
-"""The history: copies of the receipts and statements that were deleted, so that `report` outlives retention.
+"""The history: copies of deleted receipts and attestations, so that `report` can cover pruned backups.
 
-A record claims nothing by itself. It holds the objects byte for byte, with their signatures, so whoever
-prunes needs no signing key. Only `report` reads it. `docs/reference/formats.md` has the format.
+A record makes no claim of its own. It holds the objects byte for byte, with their signatures, so pruning
+needs no signing key. Only `report` reads it. `docs/reference/formats.md` has the format.
 """
 
 from __future__ import annotations
@@ -20,14 +20,16 @@ from bao_backup.core.storage.settings import MIB
 from bao_backup.core.values import Moment, Value
 
 HISTORY_VERSION = 1
-#: A record takes no further backup beyond the first size. Readers refuse one beyond the second.
-_FULL, MAXIMUM_RECORD_SIZE = 2 * MIB, 32 * MIB
-#: One prune deletes at most so many records, the oldest first.
+#: Once a record reaches this size, the next backup starts a new one.
+_FULL = 2 * MIB
+#: Readers reject a larger record.
+MAXIMUM_RECORD_SIZE = 32 * MIB
+#: One prune deletes at most this many records, oldest first.
 _EXPIRED_AT_ONCE = 200
 
 
 class Entry(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """One backup, as it was listed, and the texts of the objects beside it."""
+    """One backup as it was listed, with the contents of its receipt and attestations."""
 
     key: str
     size: int
@@ -36,7 +38,7 @@ class Entry(Value, frozen=True, kw_only=True, omit_defaults=False):
     lost: bool = False
     #: False: the backup stayed, and only these objects were deleted.
     deleted: bool = True
-    #: By what follows the backup's key in theirs: ".json" is the receipt.
+    #: The objects' contents, by the suffix after the backup's key: ".json" is the receipt.
     objects: dict[str, str]
 
 
@@ -54,30 +56,32 @@ class _Version(msgspec.Struct):
 
 
 def encode_records(entries: Iterable[Entry], now: datetime, days: int, tool: str) -> dict[str, bytes]:
-    """The records for these entries of one folder, by key."""
+    """Encode the entries of one folder as history records. Returns each record's body by its key."""
     records = {}
-    for group in _groups(entries):
-        body = msgspec.json.format(msgspec.json.encode(Record(time=now, tool=tool, backups=group))) + b"\n"
-        folder = group[0].key.rpartition("/")[0]
+    for batch in _groups(entries):
+        record = Record(time=now, tool=tool, backups=batch)
+        body = msgspec.json.format(msgspec.json.encode(record)) + b"\n"
+        folder = batch[0].key.rpartition("/")[0]
         records[history_key(HistoryName(folder, now, days, _digest(body)))] = body
     return records
 
 
 def _groups(entries: Iterable[Entry]) -> Iterator[tuple[Entry, ...]]:
-    group: list[Entry] = []
+    batch: list[Entry] = []
     size = 0
     for entry in entries:
-        group.append(entry)
+        batch.append(entry)
         size += sum(map(len, entry.objects.values()))
         if size >= _FULL:
-            yield tuple(group)
-            group, size = [], 0
-    if group:
-        yield tuple(group)
+            yield tuple(batch)
+            batch = []
+            size = 0
+    if batch:
+        yield tuple(batch)
 
 
 def decode_record(body: bytes, name: HistoryName) -> Record:
-    """Read a record, and check that it fits its name. Raises VerificationError."""
+    """Decode a record, and check its digest and time against its name. Raises VerificationError."""
     doing = f"read {history_key(name)}"
     if len(body) > MAXIMUM_RECORD_SIZE or _digest(body) != name.digest:
         raise VerificationError(doing, "the record's digest does not match its name")
@@ -94,9 +98,9 @@ def decode_record(body: bytes, name: HistoryName) -> Record:
 
 
 def expired_records(keys: Iterable[str], folder: str, now: datetime, days: int) -> list[str]:
-    """The records that are older than `days`, and than the days in their own names.
+    """Return the keys of records that are older than both `days` and the days in their own names.
 
-    So a prune that does not know the document deletes nothing that the document wanted to keep.
+    A prune that runs without the document therefore deletes nothing that the document meant to keep.
     """
     names = (name for key in keys if (name := parse_history_key(key, folder)))
     expired = (name for name in names if now - name.moment > timedelta(days=max(days, name.days)))

@@ -1,4 +1,4 @@
-"""The result that `prove` writes beside a backup.
+"""The result that `prove` stores next to a backup.
 
 It is the predicate of the attestation `opened`. Versions before attestations wrote it as the whole object. It
 contains no key, no share, no value and no name of a secret.
@@ -21,7 +21,7 @@ OPENED_VERSION = 1
 
 
 class OpenedRecords(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """The numbers of records that the keys decrypted, and of all others."""
+    """Counts of a backup's records, by whether the keys decrypted them."""
 
     #: Decrypted with the given keys.
     opened: int
@@ -29,38 +29,38 @@ class OpenedRecords(Value, frozen=True, kw_only=True, omit_defaults=False):
     plain: int
     #: In sealable namespaces whose keys were not given.
     closed: int
-    #: In the barrier's form, and their authentication fails.
+    #: In the barrier's format, but failing authentication.
     unreadable: int
-    #: Their numbers by area, without names.
+    #: The counts of unreadable records by area, without their names.
     unreadable_areas: tuple[Area, ...] = ()
     #: The number of sealable namespaces that were not opened.
     closed_namespaces: int = 0
-    #: Neither decrypted nor known to be plain. They are no damage.
+    #: Neither decrypted nor known to be plain. They do not count as damage.
     not_checked: int = 0
-    #: Their numbers by the beginning of their storage paths.
+    #: The counts of unchecked records by storage path prefix.
     not_checked_areas: tuple[Area, ...] = ()
-    #: Those of them that Vault Enterprise has wrapped with the seal.
+    #: How many of the unchecked records Vault Enterprise has wrapped with the seal.
     seal_wrapped: int = 0
 
     @property
     def not_checked_names(self) -> str:
-        """The records that were not checked, such as "core/new, logical/<uuid> (12)"."""
+        """The areas with unchecked records, such as "core/new, logical/<uuid> (12)"."""
         areas = self.not_checked_areas
-        return ", ".join(each.name + (f" ({each.entries:,})" if each.entries > 1 else "") for each in areas)
+        return ", ".join(area.name + (f" ({area.entries:,})" if area.entries > 1 else "") for area in areas)
 
     @property
     def warnings(self) -> list[str]:
-        """One sentence for each kind of record that nothing is known about."""
-        found = []
+        """One warning for each category of records that were not checked."""
+        warnings = []
         if self.not_checked:
             count = count_in_words(self.not_checked, "record")
             form = "unknown or seal-wrapped" if self.seal_wrapped else "unknown"
-            found.append(f"not checked: {count} of {form} form: {self.not_checked_names}")
+            warnings.append(f"not checked: {count} of {form} form: {self.not_checked_names}")
         if self.closed:
             count = count_in_words(self.closed, "record")
-            where = count_in_words(self.closed_namespaces, "sealed namespace")
-            found.append(f"not checked: {count} of {where}; --namespace-keys opens them")
-        return found
+            namespaces = count_in_words(self.closed_namespaces, "sealed namespace")
+            warnings.append(f"not checked: {count} of {namespaces}; --namespace-keys opens them")
+        return warnings
 
 
 class KeyCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -72,26 +72,26 @@ class KeyCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
     shares: int
     right: tuple[int, ...]
     wrong: tuple[int, ...] = ()
-    #: Copies of a right key at an earlier position.
+    #: Duplicates of a correct key at an earlier position.
     repeated: tuple[int, ...] = ()
 
     @property
     def faults(self) -> str:
-        """The wrong and the repeated keys in words. Empty if there are none."""
-        found = ((self.wrong, "wrong"), (self.repeated, "repeated"))
-        return "; ".join(describe_keys(positions, state) for positions, state in found if positions)
+        """A description of the wrong and the repeated keys. Empty if there are none."""
+        groups = ((self.wrong, "wrong"), (self.repeated, "repeated"))
+        return "; ".join(describe_keys(positions, state) for positions, state in groups if positions)
 
     def describe(self) -> str:
-        """The result for every key of the seal."""
+        """Describe which of the seal's keys are right, wrong, repeated or unchecked."""
         missing = self.shares - len(self.right)
         unchecked = f"not checked: {missing} of the seal's {self.shares}" if missing > 0 else ""
         return "; ".join(filter(None, (describe_keys(self.right, "right"), self.faults, unchecked)))
 
 
 def describe_keys(positions: Sequence[int], state: str) -> str:
-    """Such as "keys 4 and 5 are wrong"."""
-    *first, last = map(str, positions)
-    return f"keys {', '.join(first)} and {last} are {state}" if first else f"key {last} is {state}"
+    """Format key positions with their state, such as "keys 4 and 5 are wrong"."""
+    *leading, last = map(str, positions)
+    return f"keys {', '.join(leading)} and {last} are {state}" if leading else f"key {last} is {state}"
 
 
 class OpenedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -118,8 +118,9 @@ class OpenedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 def decode_opened(body: bytes, key: str) -> OpenedBackup:
-    """Read the record of an earlier version, without an envelope. Raises VerificationError."""
-    doing, hint = f"read the opened record of {key}", "delete the record, and run bao-backup prove again"
+    """Decode a legacy `opened` record, which has no envelope. Raises VerificationError."""
+    doing = f"read the opened record of {key}"
+    hint = "delete the record, and run bao-backup prove again"
     try:
         opened = decode_json(body, OpenedBackup)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:

@@ -1,8 +1,8 @@
-"""The predicates of attestations: what each kind of statement says about a backup.
+"""The predicates of attestations: what each kind records about a backup.
 
-Each has a `time`, which is also in the name of its object: a statement that somebody copies under another
-time does not count. `core.attestations.opened` has the predicate of `opened`.
-`docs/reference/formats.md` documents the fields.
+Each has a `time`, which is also in its object's key, so an attestation that is copied to a key with another
+time does not count. `core.attestations.opened` has the predicate of `opened`. `docs/reference/formats.md`
+documents the fields.
 """
 
 from __future__ import annotations
@@ -15,10 +15,10 @@ from bao_backup.core.values import Moment, Value
 
 
 class PreviousReceipt(Value, frozen=True, kw_only=True):
-    """The newest receipt when another one was signed."""
+    """A link to the receipt that was the newest when a new one was signed."""
 
     key: str
-    #: Of the receipt's bytes.
+    #: The digest of the receipt's bytes.
     sha256: str
 
 
@@ -35,7 +35,7 @@ class SignedReceipt(Value, frozen=True, kw_only=True):
 
 
 class ReadBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`verified`: every stored byte was read again, and is what the receipt says."""
+    """`verified`: every stored byte was read back, and matches the receipt."""
 
     time: Moment
     size: int
@@ -45,9 +45,10 @@ class ReadBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class DamagedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`damaged`: the stored bytes are not one whole snapshot, or not what the receipt says."""
+    """`damaged`: the stored bytes are not a complete snapshot, or do not match the receipt."""
 
-    #: When the store wrote the object that was read. It counts for a later one, until that is verified.
+    #: The modification time of the damaged object. The mark also applies to a rewritten object, until that is
+    #: verified.
     time: Moment
     found: Moment
     #: As in `docs/reference/errors.md`.
@@ -57,7 +58,7 @@ class DamagedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class UndoneBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`undone`: it was the cluster's newest backup when a restore took away data that it holds."""
+    """`undone`: it was the cluster's newest backup when a restore removed data that it holds."""
 
     #: The end of the restore.
     time: Moment
@@ -78,10 +79,10 @@ class PastRestore(Value, frozen=True, kw_only=True):
 
 
 class ShrunkBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`shrunk`: mounts lost most of their entries since the backup before. `bao-backup accept` deletes it."""
+    """`shrunk`: mounts lost most entries since the previous backup. `bao-backup accept` deletes the mark."""
 
     time: Moment
-    #: The key of the backup before.
+    #: The key of the previous backup.
     previous: str
     areas: tuple[AreaChange, ...]
     #: None unless a restore accounts for the whole loss.
@@ -90,7 +91,7 @@ class ShrunkBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class ForkSide(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """Where one of two backups stands in its cluster's Raft log."""
+    """One side of a fork: a backup's position in its cluster's Raft log."""
 
     index: int
     term: int
@@ -99,10 +100,10 @@ class ForkSide(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class ForkedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`forked`: its Raft index is behind that of the backup before. `bao-backup accept` deletes it."""
+    """`forked`: its Raft index is behind the previous backup's. `bao-backup accept` deletes the mark."""
 
     time: Moment
-    #: The key of the backup before.
+    #: The key of the previous backup.
     previous: str
     before: ForkSide
     after: ForkSide
@@ -110,7 +111,7 @@ class ForkedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class FallbackBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`fallback` and `relayed`: a fallback target took the backup. Both count by their names alone."""
+    """`fallback` and `relayed`: a fallback target took the backup. Both take effect by their keys alone."""
 
     #: The end of that run.
     time: Moment
@@ -123,7 +124,8 @@ class DrilledBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The end of the drill.
     time: Moment
     passed: bool
-    #: How far the drill came: `Loaded`, `Unsealed` or `Answered`. Empty if it did not load the backup.
+    #: The level that the drill reached: `Loaded`, `Unsealed` or `Answered`. Empty if it did not load the
+    #: backup.
     level: str = ""
     #: From the empty folder to the last step: the measured recovery time.
     seconds: float
@@ -131,7 +133,7 @@ class DrilledBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: "OpenBao" or "Vault": the drill's server, and the one that made the backup. Empty if it is unknown.
     product: str = ""
     backup_product: str = ""
-    #: What a drill that passed has covered, as in its result. Older statements have none of it.
+    #: The coverage of a passed drill, as in its result. Older attestations omit these fields.
     canaries: tuple[str, ...] = ()
     records: int = 0
     records_held: int = 0
@@ -155,11 +157,11 @@ class ResealedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class DiscardedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """`discarded`: a person deleted the backup, because it was bad."""
+    """`discarded`: a user deleted the backup because it was bad."""
 
     time: Moment
     by: str
-    #: The person's.
+    #: The reason that the user gave.
     reason: str
     #: What was wrong with it: a reason of `docs/reference/errors.md`, and its message.
     damage: str

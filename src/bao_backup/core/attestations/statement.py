@@ -1,6 +1,6 @@
-"""Attestations: statements about one backup by its digest, which other tools can verify.
+"""Encodes, signs and decodes attestations, in a standard format that other tools can verify.
 
-An attestation is an in-toto Statement v1 in a DSSE envelope v1, as JSON beside the backup. Its subject is the
+An attestation is an in-toto Statement v1 in a DSSE envelope v1, stored next to the backup. Its subject is the
 backup's key and SHA-256, its predicate is one of ours (`docs/reference/formats.md`).
 It may be signed with Ed25519.
 
@@ -31,11 +31,11 @@ MAXIMUM_ATTESTATION_SIZE = 8 * 1024 * 1024
 
 
 class AttestationKind(StrEnum):
-    """The kind of statement. It is a part of the attestation's key in the store."""
+    """The kind of an attestation. It is part of the attestation's key in the store."""
 
     #: A run made the backup; the predicate holds its receipt.
     TAKEN = "taken"
-    #: Every stored byte was read again, and is right.
+    #: Every stored byte was read back, and is correct.
     VERIFIED = "verified"
     #: The stored bytes are wrong: the backup does not count as good.
     DAMAGED = "damaged"
@@ -43,9 +43,9 @@ class AttestationKind(StrEnum):
     SHRUNK = "shrunk"
     #: Its Raft index is behind that of the cluster's backup before it, and nobody has accepted that.
     FORKED = "forked"
-    #: A person deleted those marks.
+    #: A user deleted a `shrunk` or `forked` mark.
     ACCEPTED = "accepted"
-    #: A person deleted the backup's pins.
+    #: A user deleted the backup's pins.
     UNPINNED = "unpinned"
     #: The unseal keys opened every record.
     OPENED = "opened"
@@ -53,13 +53,13 @@ class AttestationKind(StrEnum):
     DRILLED = "drilled"
     #: The backup is a copy of another one under new unseal keys.
     RESEALED = "resealed"
-    #: It was the cluster's newest backup when a restore took away data that it holds.
+    #: It was the cluster's newest backup when a restore removed data that it holds.
     UNDONE = "undone"
-    #: This target took the backup as a fallback. The statement stays here: no copy has it.
+    #: This target took the backup as a fallback. This attestation is never copied to other targets.
     FALLBACK = "fallback"
     #: The backup came from a fallback target without a trusted signature, so it justifies no deletion.
     RELAYED = "relayed"
-    #: A person deleted the backup, because it was bad. The history keeps this statement.
+    #: A user deleted the backup because it was bad. The history keeps this attestation.
     DISCARDED = "discarded"
 
     @property
@@ -82,7 +82,7 @@ class SigningKey(Protocol):
 
 
 class PublicKey(Protocol):
-    """A public key that is trusted for some time."""
+    """A trusted public key, with a validity period."""
 
     @property
     def key_id(self) -> str:
@@ -122,16 +122,16 @@ class _Envelope(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class Predicate(Protocol):
-    """The content of a statement. Its time is in the name of the attestation's object."""
+    """The content of an attestation. Its time is also in the attestation's key."""
 
     @property
     def time(self) -> datetime | None:
-        """When it happened."""
+        """The time of the attested event."""
         ...
 
 
 class Attestation(Value, frozen=True, kw_only=True):
-    """A decoded statement, with the keys that signed it."""
+    """A decoded attestation, with the keys that signed it."""
 
     #: The backup's key, and its SHA-256.
     key: str
@@ -163,16 +163,16 @@ def encode_attestation(
 def decode_attestation(
     body: bytes, kind: AttestationKind, key: str, trusted: Sequence[PublicKey], moment: datetime
 ) -> Attestation:
-    """Read an attestation about the backup `key`, and check its signatures.
+    """Decode an attestation of the backup `key`, and verify its signatures.
 
     Args:
-        body: the object.
+        body: the encoded envelope.
         kind: the expected kind.
         key: the key of the expected backup.
         trusted: the public keys to check, if they are valid at `moment`.
         moment: the time of the attestation, from a source that the caller trusts.
 
-    Raises VerificationError for a wrong attestation. An untrusted signature is not an error here.
+    Raises VerificationError for an invalid attestation. An untrusted signature is not an error here.
     """
     doing = f"read the {kind} attestation of {key}"
     try:
@@ -180,26 +180,27 @@ def decode_attestation(
         statement = msgspec.json.decode(envelope.payload, type=_Statement)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
         raise VerificationError(doing, f"not an attestation: {error}") from None
-    if (envelope.payload_type, statement.type_, statement.predicate_type) != (
-        PAYLOAD_TYPE,
-        STATEMENT_TYPE,
-        kind.predicate_type,
+    if (
+        envelope.payload_type != PAYLOAD_TYPE
+        or statement.type_ != STATEMENT_TYPE
+        or statement.predicate_type != kind.predicate_type
     ):
         raise VerificationError(doing, f"unexpected statement type {statement.predicate_type}")
-    # A copy that encrypts takes the statements of its original along, unchanged. So does a move.
+    # An encrypting copy and a move both keep the original's attestations, so the subject may be its key.
     subjects = [moved_to(folder_of(key), subject.name) for subject in statement.subject]
     if subjects not in ([key], [plain_key(key)]):
         raise VerificationError(doing, "the attestation belongs to another backup")
-    signed = pre_authentication(envelope.payload)
-    signatures = [each.sig for each in envelope.signatures]
+    signed_bytes = pre_authentication(envelope.payload)
+    signatures = [signature.sig for signature in envelope.signatures]
     return Attestation(
         key=statement.subject[0].name,
         sha256=statement.subject[0].digest.get("sha256", ""),
         predicate=statement.predicate,
         signed_by=tuple(
-            public.key_id
-            for public in trusted
-            if public.is_valid_at(moment) and any(public.verify(signed, each) for each in signatures)
+            public_key.key_id
+            for public_key in trusted
+            if public_key.is_valid_at(moment)
+            and any(public_key.verify(signed_bytes, signature) for signature in signatures)
         ),
     )
 
@@ -214,6 +215,6 @@ def predicate_of(attestation: Attestation, type_: type[T]) -> T:
 
 
 def pre_authentication(payload: bytes) -> bytes:
-    """The signed bytes: DSSE's pre-authentication encoding of the payload and its type."""
-    kind = PAYLOAD_TYPE.encode()
-    return b"DSSEv1 %d %b %d %b" % (len(kind), kind, len(payload), payload)
+    """Return the bytes to sign: DSSE's pre-authentication encoding of the payload and its type."""
+    payload_type = PAYLOAD_TYPE.encode()
+    return b"DSSEv1 %d %b %d %b" % (len(payload_type), payload_type, len(payload), payload)

@@ -1,5 +1,5 @@
-"""The catalogue of backups: keys, receipts, selection and retention.
+"""The catalog of backups: keys, receipts, listings, and the selection of a backup.
 
-The listing of a store is the only catalogue. Only `names` creates and parses keys. Start with `names`, then
-`receipt` and `retention`.
+The listing of a store is the only catalog. Nothing here does I/O, and only `names` builds and parses keys.
+Start with `names`, then `receipt` and `listing`.
 """

@@ -1,4 +1,4 @@
-"""A backup in the catalogue, its trigger, and the levels of verification."""
+"""A backup in the catalog, its trigger, and the levels of verification."""
 
 from __future__ import annotations
 
@@ -8,12 +8,12 @@ from enum import StrEnum
 from bao_backup.core.catalog.names import short_name
 from bao_backup.core.values import Moment, Value
 
-#: A backup is stored after its slot. Clocks differ a little. If a key's time is further ahead of the object's
-#: own time, a wrong clock made the key, or somebody planted it.
+#: How far the time in a key may be ahead of the object's modification time. A backup is stored after its
+#: slot, but clocks differ a little. A key that is further ahead comes from a wrong clock, or was planted.
 LATEST_SLOT = timedelta(hours=1)
 
 
-#: The end of a pin without an end.
+#: The expiry of a pin that never expires.
 FOREVER = datetime(9999, 12, 31, 23, 59, 59, tzinfo=UTC)
 
 
@@ -61,15 +61,15 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     taken: datetime
     size: int
     modified: datetime
-    #: Whether the backup has a receipt, and no reading since found it damaged.
+    #: Whether the backup has a receipt, and no later verification found it damaged.
     proven: bool
     #: The class prefix before the timestamp, e.g. "pre-upgrade". Empty for ordinary backups.
     kind: str = ""
-    #: Its receipt is there, and the backup itself is gone.
+    #: The receipt exists, but the snapshot object is missing.
     lost: bool = False
     #: It has a receipt, but `verify` or `scrub` found that its data is damaged.
     damaged: bool = False
-    #: It is in an archive tier, and must be thawed first. Only a listing with tiers tells.
+    #: It is in an archive tier, and must be thawed first. Set only if the listing includes tiers.
     archived: bool = False
     #: It holds far less than the backup before it. Until somebody accepts that, retention drops no older one.
     shrunk: bool = False
@@ -79,15 +79,15 @@ class StoredBackup(Value, frozen=True, kw_only=True):
     taken_by_fallback: bool = False
     #: It came from a fallback target without a trusted signature, so it justifies no deletion.
     relayed: bool = False
-    #: The times at which every stored byte was read again and was right, the oldest first.
+    #: The times at which every stored byte was read back and verified, oldest first.
     verified: tuple[datetime, ...] = ()
     #: The times at which `prove` opened the whole backup, the oldest first.
     opened: tuple[datetime, ...] = ()
     #: Retention does not delete the backup before this time.
     pinned_until: datetime | None = None
-    #: The keys of all statements about the backup, except the receipt.
+    #: The keys of the backup's attestations, without the receipt.
     attestations: tuple[str, ...] = ()
-    #: The keys of objects beside it whose kind this version does not know. Retention keeps it then.
+    #: The keys of companion objects of a kind unknown to this version. Retention keeps such a backup.
     unknown: tuple[str, ...] = ()
 
     @property
@@ -97,7 +97,7 @@ class StoredBackup(Value, frozen=True, kw_only=True):
 
     @property
     def marked(self) -> bool:
-        """Whether it does not continue the backups before it, and waits for `accept`."""
+        """Whether the backup has a `shrunk` or `forked` mark, which stays until `accept`."""
         return self.shrunk or self.forked
 
     @property
@@ -107,5 +107,5 @@ class StoredBackup(Value, frozen=True, kw_only=True):
 
     @property
     def good(self) -> bool:
-        """Whether it may count, as far as one LIST tells: it is proven, and its date is possible."""
+        """Whether the backup may count, based on the listing alone: it is proven and not misdated."""
         return self.proven and not self.misdated

@@ -15,7 +15,7 @@ from bao_backup.core.values import Value
 
 
 class Doubt(Value, frozen=True, kw_only=True):
-    """The reason why a backup does not count, as text for people."""
+    """The human-readable reason why a backup does not count."""
 
     why: str
     #: Whether to keep the backup despite the policy: it may be a good backup of another cluster.
@@ -33,9 +33,11 @@ def doubt_about(
         cluster_id: the id of the policy's cluster; "" if unknown.
         count_adopted: whether to count backups that `verify` adopted.
     """
-    theirs = receipt.cluster.id
-    if cluster_id and theirs and theirs != cluster_id:
-        return Doubt(why=f"belongs to another cluster ({theirs}) that shares this folder", keep=True)
+    receipt_cluster_id = receipt.cluster.id
+    if cluster_id and receipt_cluster_id and receipt_cluster_id != cluster_id:
+        return Doubt(
+            why=f"belongs to another cluster ({receipt_cluster_id}) that shares this folder", keep=True
+        )
     if receipt.moved:
         return Doubt(
             why=f"moved here from {receipt.moved_from}, so it may belong to another cluster", keep=True

@@ -1,4 +1,4 @@
-"""Finds the backups among the objects of one LIST, with their states, statements and clusters."""
+"""Builds the catalog from the objects of one LIST: backups with their states, attestations and clusters."""
 
 from __future__ import annotations
 
@@ -20,7 +20,8 @@ from bao_backup.core.catalog.names import (
 from bao_backup.core.storage.objects import Stored
 from bao_backup.core.values import Value
 
-#: Some stores report an object's time in whole seconds, but more precisely in a LIST.
+#: Modification times closer than this belong to the same write. Some stores report an object's time in whole
+#: seconds, but more precisely in a LIST.
 SAME_OBJECT = timedelta(seconds=2)
 
 
@@ -43,43 +44,51 @@ def catalogue(objects: Iterable[Stored], prefix: str) -> tuple[StoredBackup, ...
 
 
 def catalogue_of_all(objects: Iterable[Stored], path_prefix: str) -> tuple[ClusterBackups, ...]:
-    """The backups of every cluster among the objects of one LIST of `path_prefix`, by their names.
+    """Group the backups in one LIST of `path_prefix` by cluster, sorted by name.
 
     A deeper folder may belong to a longer path prefix. It is returned with that prefix, after those of
     `path_prefix` itself.
     """
-    found = _backups_by_folder(objects, lambda folder: _split(folder, path_prefix) is not None)
-    clusters = [
-        ClusterBackups(path_prefix=names[0], namespace=names[1], cluster=names[2], backups=backups)
-        for folder, backups in found.items()
-        if (names := _split(folder, path_prefix)) is not None
-    ]
-    own_first = sorted(clusters, key=lambda each: (each.path_prefix, each.namespace, each.cluster))
-    return tuple(sorted(own_first, key=lambda each: each.path_prefix != path_prefix))
+    by_folder = _backups_by_folder(objects, lambda folder: _split(folder, path_prefix) is not None)
+    clusters = []
+    for folder, backups in by_folder.items():
+        parts = _split(folder, path_prefix)
+        if parts is not None:
+            folder_prefix, namespace, name = parts
+            clusters.append(
+                ClusterBackups(path_prefix=folder_prefix, namespace=namespace, cluster=name, backups=backups)
+            )
+    by_name = sorted(clusters, key=lambda cluster: (cluster.path_prefix, cluster.namespace, cluster.cluster))
+    return tuple(sorted(by_name, key=lambda cluster: cluster.path_prefix != path_prefix))
 
 
 def _split(folder: str, path_prefix: str) -> tuple[str, str, str] | None:
-    """Path prefix, namespace and cluster of a folder at or below `path_prefix`. None if it has none."""
-    before, _, cluster = folder.rpartition("/")
-    before, _, namespace = before.rpartition("/")
-    below = not path_prefix or f"{before}/".startswith(f"{path_prefix}/")
-    return (before, namespace, cluster) if below and all(map(is_object_name, (namespace, cluster))) else None
+    """Split a folder into path prefix, namespace and cluster.
+
+    Returns None unless it is a cluster's folder at or below `path_prefix`.
+    """
+    parent, _, cluster = folder.rpartition("/")
+    folder_prefix, _, namespace = parent.rpartition("/")
+    is_below_prefix = not path_prefix or f"{folder_prefix}/".startswith(f"{path_prefix}/")
+    if is_below_prefix and is_object_name(namespace) and is_object_name(cluster):
+        return folder_prefix, namespace, cluster
+    return None
 
 
 def _backups_by_folder(
     objects: Iterable[Stored], wanted: Callable[[str], bool]
 ) -> dict[str, tuple[StoredBackup, ...]]:
-    """Folder -> its backups, newest first. Goes through the objects once."""
-    named: dict[str, list[StoredBackup]] = {}
+    """Map each included folder to its backups, newest first, in a single pass over the objects."""
+    by_folder: dict[str, list[StoredBackup]] = {}
     receipts: dict[str, Stored] = {}
-    attested: dict[str, list[AttestationName]] = {}
-    unknown: dict[str, list[str]] = {}
-    known: dict[str, bool] = {}
+    attestations: dict[str, list[AttestationName]] = {}
+    unknown_companions: dict[str, list[str]] = {}
+    is_included: dict[str, bool] = {}
     for stored in objects:
         folder = stored.key.rpartition("/")[0]
-        if folder not in known:
-            known[folder] = wanted(folder)
-        if not known[folder]:
+        if folder not in is_included:
+            is_included[folder] = wanted(folder)
+        if not is_included[folder]:
             continue
         if (name := parse_key(stored.key, folder)) is not None:
             backup = StoredBackup(
@@ -91,37 +100,49 @@ def _backups_by_folder(
                 kind=name.kind,
                 archived=stored.archived,
             )
-            named.setdefault(folder, []).append(backup)
+            by_folder.setdefault(folder, []).append(backup)
         elif (key := backup_key_of_receipt(stored.key)) is not None:
             receipts[key] = stored
         elif (attestation := parse_attestation_key(stored.key)) is not None:
-            attested.setdefault(attestation.backup, []).append(attestation)
+            attestations.setdefault(attestation.backup, []).append(attestation)
         elif (key := backup_key_of_companion(stored.key)) is not None:
-            unknown.setdefault(key, []).append(stored.key)
-    for backups in named.values():
+            unknown_companions.setdefault(key, []).append(stored.key)
+    for backups in by_folder.values():
         # Some tools create an empty object for each folder. Without the size, "<backup>.snap/" would look
         # like a backup.
         backups[:] = [
-            replace(backup, unknown=tuple(unknown[backup.key])) if backup.key in unknown else backup
+            replace(backup, unknown=tuple(unknown_companions[backup.key]))
+            if backup.key in unknown_companions
+            else backup
             for backup in backups
             if backup.size or backup.key in receipts
         ]
-    for key in receipts.keys() - {backup.key for backups in named.values() for backup in backups}:
-        _add_lost(named, key, receipts[key].modified)
+    snapshot_keys = {backup.key for backups in by_folder.values() for backup in backups}
+    for key in receipts.keys() - snapshot_keys:
+        _add_lost(by_folder, key, receipts[key].modified)
     return {
-        folder: tuple(
-            _with_statements(backup, not backup.lost and backup.key in receipts, attested.get(backup.key, []))
-            if backup.key in receipts or backup.key in attested
-            else backup
-            for backup in sorted(backups, key=age_order, reverse=True)
-        )
-        for folder, backups in named.items()
+        folder: _sorted_with_states(backups, receipts, attestations)
+        for folder, backups in by_folder.items()
         if backups
     }
 
 
+def _sorted_with_states(
+    backups: list[StoredBackup], receipts: dict[str, Stored], attestations: dict[str, list[AttestationName]]
+) -> tuple[StoredBackup, ...]:
+    """Return the backups newest first, with the state that their receipts and attestations give them."""
+    result = []
+    for backup in sorted(backups, key=age_order, reverse=True):
+        if backup.key in receipts or backup.key in attestations:
+            has_receipt = not backup.lost and backup.key in receipts
+            result.append(_with_statements(backup, has_receipt, attestations.get(backup.key, [])))
+        else:
+            result.append(backup)
+    return tuple(result)
+
+
 def _add_lost(named: dict[str, list[StoredBackup]], key: str, modified: datetime) -> None:
-    """Add the backups of receipts whose object is missing."""
+    """Add a lost backup for a receipt whose snapshot object is missing."""
     folder = key.rpartition("/")[0]
     if (name := parse_key(key, folder)) is not None:
         lost = StoredBackup(
@@ -131,28 +152,31 @@ def _add_lost(named: dict[str, list[StoredBackup]], key: str, modified: datetime
 
 
 def _with_statements(backup: StoredBackup, receipt: bool, attested: list[AttestationName]) -> StoredBackup:
-    times: dict[str, list[datetime]] = {}
-    for each in attested:
-        times.setdefault(each.what, []).append(each.moment)
-    verified = tuple(sorted(times.get("verified", ())))
-    damaged = receipt and not all(_is_outdated(each, backup, verified) for each in times.get("damaged", ()))
+    """Return the backup with the marks, check times and pin that the keys of its attestations record."""
+    times_by_kind: dict[str, list[datetime]] = {}
+    for attestation in attested:
+        times_by_kind.setdefault(attestation.what, []).append(attestation.moment)
+    verified = tuple(sorted(times_by_kind.get("verified", ())))
+    damaged = receipt and not all(
+        _is_outdated(mark_time, backup, verified) for mark_time in times_by_kind.get("damaged", ())
+    )
     return replace(
         backup,
         proven=receipt and not damaged,
         damaged=damaged,
-        shrunk="shrunk" in times,
-        forked="forked" in times,
-        taken_by_fallback="fallback" in times,
-        relayed="relayed" in times,
+        shrunk="shrunk" in times_by_kind,
+        forked="forked" in times_by_kind,
+        taken_by_fallback="fallback" in times_by_kind,
+        relayed="relayed" in times_by_kind,
         verified=verified,
-        opened=tuple(sorted(times.get("opened", ()))),
-        pinned_until=max(times.get("pinned", ()), default=None),
-        attestations=tuple(attestation_key(*each) for each in attested),
+        opened=tuple(sorted(times_by_kind.get("opened", ()))),
+        pinned_until=max(times_by_kind.get("pinned", ()), default=None),
+        attestations=tuple(attestation_key(*attestation) for attestation in attested),
     )
 
 
 def _is_outdated(damaged: datetime, backup: StoredBackup, verified: Sequence[datetime]) -> bool:
-    """Whether the object was written after the one that was found damaged, and verified since.
+    """Whether the object was rewritten after it was marked as damaged, and has been verified since.
 
     A later time alone proves no repair: `cp -r` and the move of a bucket give the same bytes a new time.
     """
@@ -161,10 +185,10 @@ def _is_outdated(damaged: datetime, backup: StoredBackup, verified: Sequence[dat
 
 
 def count_damaged(backups: Iterable[StoredBackup]) -> int:
-    """How many of the backups are recorded as damaged, or lost."""
+    """Count the backups that are marked as damaged, or lost."""
     return sum(backup.damaged or backup.lost for backup in backups)
 
 
 def age_order(backup: StoredBackup) -> tuple[datetime, datetime, str]:
-    """The sort key for the oldest first: by slot, then by the time of storing."""
+    """Return the key that sorts backups oldest first: by slot, then by modification time."""
     return backup.taken, backup.modified, backup.key

@@ -1,7 +1,7 @@
-"""Decides which backups a typed name means. Every command, the API and an OpenBaoRestore use these rules.
+"""Matches a name from the user to backups. Every command, the API and an OpenBaoRestore use these rules.
 
-A name is whatever the program prints for a backup: its ID or the start of that, its key, its file name or
-the start of that, its URL, its time, or the name of its receipt.
+A name is anything the program prints for a backup: its ID or file name (or a prefix of either), its key, its
+URL, its time, or the name of its receipt.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from bao_backup.core.catalog.names import (
 from bao_backup.core.catalog.selection import parse_instant
 from bao_backup.core.text import time_in_words
 
-#: The shortest start of a file name that selects a backup. A year alone ("2026") is too short.
+#: The shortest prefix of a file name that selects a backup. A year alone ("2026") is too short.
 _MIN_NAME_PREFIX = 5
 _ID_PREFIX = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,7}}", re.IGNORECASE)
 _ID = re.compile(rf"(?:{BREAK_GLASS_KIND}-)?[0-9a-f]{{1,8}}", re.IGNORECASE)
@@ -31,18 +31,22 @@ _MAX_CANDIDATES = 10
 
 
 def is_id_prefix(text: str) -> bool:
-    """Whether the text may be the start of an ID, and is shorter than a whole one."""
+    """Whether the text looks like a prefix of an ID, shorter than a full one."""
     return _ID_PREFIX.fullmatch(text) is not None
 
 
 def is_id(text: str) -> bool:
-    """Whether the text may be an ID, or the start of one."""
+    """Whether the text looks like an ID, or a prefix of one."""
     return _ID.fullmatch(text) is not None
 
 
 def backup_path(text: str) -> str:
-    """The key, URL or path of the backup that the text names by its file or its receipt. Otherwise empty."""
-    path = (text.partition("?")[0] if "://" in text else text).strip().rstrip("/")
+    """Return a backup's key, URL or path, given that of its snapshot, receipt or other companion object.
+
+    Returns "" for any other text.
+    """
+    without_query = text.partition("?")[0] if "://" in text else text
+    path = without_query.strip().rstrip("/")
     folder, slash, name = path.rpartition("/")
     key = f"/{name}"
     backup = key if parse_key(key, "") else backup_key_of_receipt(key) or backup_key_of_companion(key)
@@ -50,28 +54,29 @@ def backup_path(text: str) -> str:
 
 
 def key_in(prefix: str, text: str) -> str:
-    """The typed name as a key of the cluster at `prefix`, which may still end in an ID.
+    """Expand a name from the user into a key below the cluster's `prefix`. It may still end in an ID.
 
     The key or the URL of an object in another folder keeps its folder.
     """
     path = backup_path(text) or (text if "://" in text else text.strip("/"))
     folder, _, name = path.rpartition("/")
-    is_location = "://" in folder or folder.startswith("/")
-    if not folder or (is_location and folder.endswith(f"/{prefix}")):
+    is_absolute = "://" in folder or folder.startswith("/")
+    if not folder or (is_absolute and folder.endswith(f"/{prefix}")):
         return f"{prefix}/{name}"
     return path
 
 
 def find_backups(backups: Iterable[StoredBackup], text: str) -> tuple[StoredBackup, ...]:
-    """The backups that the text names: several if it is ambiguous. The most literal reading wins."""
+    """Return the backups that the text names: several if it is ambiguous. The strictest match wins."""
     backups = tuple(backups)
-    for matches in _readings(text):
-        if found := tuple(filter(matches, backups)):
-            return _without_break_glass_copies(found)
+    for matcher in _readings(text):
+        if matching := tuple(filter(matcher, backups)):
+            return _without_break_glass_copies(matching)
     return ()
 
 
 def _readings(text: str) -> Iterator[Callable[[StoredBackup], bool]]:
+    """Yield predicates that match the text against a backup, from the strictest to the loosest."""
     yield lambda backup: text in (backup.key, backup.key.rpartition("/")[2])
     # A backup has one name, whether this target encrypts it or not.
     yield lambda backup: f"/{plain_key(backup.key)}".endswith(f"/{plain_key(text)}")
@@ -82,15 +87,17 @@ def _readings(text: str) -> Iterator[Callable[[StoredBackup], bool]]:
 
 
 def _is_loose_match(text: str, backup: StoredBackup) -> bool:
-    """Whether the text is the backup's URL, key, name or the start of its ID, in any case."""
+    """Whether the text is the backup's URL, key, name or ID prefix, ignoring case."""
     prefix = backup.key.rpartition("/")[0]
     folder, _, name = key_in(prefix, text).lower().rpartition("/")
     if not name or not f"/{prefix.lower()}".endswith(f"/{folder}"):
         return False
-    name, short = _stem(name), short_name(backup.key)
-    if is_id_prefix(name):
-        return (short if "-" in name else short.rpartition("-")[2]).startswith(name)
-    return name == short or _is_part(name, _stem(backup.key).lower())
+    stem = _stem(name)
+    backup_id = short_name(backup.key)
+    if is_id_prefix(stem):
+        digits = backup_id.rpartition("-")[2]
+        return (backup_id if "-" in stem else digits).startswith(stem)
+    return stem == backup_id or _is_part(stem, _stem(backup.key).lower())
 
 
 def _is_part(text: str, stem: str) -> bool:
@@ -102,30 +109,33 @@ def _stem(key: str) -> str:
 
 
 def _without_break_glass_copies(found: Sequence[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """A break-glass copy has the time and the digits of its original, which then name the original."""
-    copies = {f"{BREAK_GLASS_KIND}-{short_name(backup.key)}" for backup in found}
-    return tuple(backup for backup in found if short_name(backup.key) not in copies)
+    """Drop each break-glass copy whose original also matches.
+
+    A copy shares the time and the hex digits of its original, and these select the original.
+    """
+    copy_ids = {f"{BREAK_GLASS_KIND}-{short_name(backup.key)}" for backup in found}
+    return tuple(backup for backup in found if short_name(backup.key) not in copy_ids)
 
 
 def describe_candidates(backups: Sequence[StoredBackup]) -> str:
-    """The IDs with their times, or the file names where IDs repeat."""
-    keys = {plain_key(backup.key): backup for backup in backups}
-    unique = len(set(map(short_name, keys))) == len(keys)
+    """Format ambiguous matches for an error: IDs with their times, or file names if IDs repeat."""
+    by_key = {plain_key(backup.key): backup for backup in backups}
+    ids_are_unique = len(set(map(short_name, by_key))) == len(by_key)
     names = [
-        f"{short_name(key)} ({time_in_words(backup.taken)})" if unique else key.rpartition("/")[2]
-        for key, backup in keys.items()
+        f"{short_name(key)} ({time_in_words(backup.taken)})" if ids_are_unique else key.rpartition("/")[2]
+        for key, backup in by_key.items()
     ]
     more = f" and {len(names) - _MAX_CANDIDATES} more" if len(names) > _MAX_CANDIDATES else ""
     return ", ".join(names[:_MAX_CANDIDATES]) + more
 
 
 def similar_backups(backups: Sequence[StoredBackup], text: str) -> tuple[StoredBackup, ...]:
-    """For a name that matches nothing: the backup closest to its time, or those with nearly its digits."""
+    """Suggest backups for a name without a match: the closest in time, or those with a similar ID."""
     from difflib import get_close_matches  # noqa: PLC0415 - only an error needs it
 
     moment = parse_instant(text)
     if moment is not None and backups:
         return (min(backups, key=lambda backup: abs(backup.taken - moment)),)
     digits = _stem(backup_path(text) or text).rpartition("-")[2].lower()
-    close = get_close_matches(digits, {_stem(backup.key)[-8:] for backup in backups}, cutoff=0.75)
-    return tuple(backup for backup in backups if _stem(backup.key)[-8:] in close)
+    close_ids = get_close_matches(digits, {_stem(backup.key)[-8:] for backup in backups}, cutoff=0.75)
+    return tuple(backup for backup in backups if _stem(backup.key)[-8:] in close_ids)

@@ -1,11 +1,10 @@
-"""Creates and parses names: keys of backups and receipts, and names of runs. No other module does this.
+"""Builds and parses the keys of stored objects and the names of runs. No other module does this.
 
 A key is `<pathPrefix>/<namespace>/<cluster>/[<class>-]<timestamp>-<id>.snap`. Its receipt is the same key
-plus `.json`. Encryption adds `.age`. Names are functions of the slot, so a repeated run finds its objects.
+plus `.json`. Encryption adds `.age`. Names are derived from the slot, so a repeated run finds its objects.
 
-Relates the keys of a backup that somebody moved to another path prefix, as with `rclone copy`.
-
-Its receipt and its statements still name the folder that it was made in.
+If a backup is moved to another path prefix, as with `rclone copy`, its receipt and attestations still name
+the original folder. `relocate_key` maps such keys to the new one.
 """
 
 from __future__ import annotations
@@ -48,7 +47,7 @@ _ATTESTED = re.compile(
     r"|pinned|unpinned|discarded|undone)-"
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z\.json"
 )
-# It ends like a receipt, since a prune may write no other name. No release takes it for one.
+# It has a receipt's suffix, since a prune may write no other key. No release mistakes it for a receipt.
 _HISTORY = re.compile(
     r"(?P<date>[0-9]{4}-[0-9]{2}-[0-9]{2})T(?P<time>(?:[01][0-9]|2[0-3])-[0-5][0-9]-[0-5][0-9])Z"
     r"-(?P<days>[1-9][0-9]{0,4})d-(?P<digest>[0-9a-f]{16})\.snap\.json"
@@ -79,7 +78,7 @@ class BackupName(Value, frozen=True, kw_only=True):
 
 
 def cluster_prefix(path_prefix: str, namespace: str, cluster: str) -> str:
-    """The folder of a cluster's backups, without surrounding slashes.
+    """Return the folder of a cluster's backups, without surrounding slashes.
 
     Slashes around `path_prefix` are ignored: "", "/" and "a/b/" are all valid.
 
@@ -95,7 +94,7 @@ def cluster_prefix(path_prefix: str, namespace: str, cluster: str) -> str:
 
 
 def checked_path_prefix(path_prefix: str) -> str:
-    """The path prefix without surrounding slashes.
+    """Validate the path prefix, and return it without surrounding slashes.
 
     Raises:
         ConfigurationError: `why` says what is expected.
@@ -110,15 +109,15 @@ def checked_path_prefix(path_prefix: str) -> str:
 
 
 def checked_kind(kind: str) -> str:
-    """Check the class before the timestamp. Empty for ordinary backups. Returns it without the final dash.
+    """Validate a backup class (empty for ordinary backups), and return it without a trailing dash.
 
     Raises:
         ConfigurationError: it is not lower-case words joined by single dashes.
     """
-    words = kind.removesuffix("-")
-    if words and not _KIND.fullmatch(words):
+    stripped = kind.removesuffix("-")
+    if stripped and not _KIND.fullmatch(stripped):
         raise _unusable("kind", kind, 'expected lower-case words joined by dashes, such as "pre-upgrade"')
-    return words
+    return stripped
 
 
 def is_object_name(name: str) -> bool:
@@ -137,7 +136,7 @@ def _unusable(what: str, value: str, why: str) -> ConfigurationError:
 
 
 def backup_key(prefix: str, taken: datetime, short_id: str, kind: str = "") -> str:
-    """The key of a backup below `prefix`, which `cluster_prefix` made.
+    """Build the key of a backup below `prefix`, the result of `cluster_prefix`.
 
     Raises:
         ConfigurationError: `kind` is not lower-case words joined by single dashes.
@@ -152,46 +151,51 @@ def backup_key(prefix: str, taken: datetime, short_id: str, kind: str = "") -> s
 
 
 def is_encrypted(key: str) -> bool:
-    """Whether this key of a backup is that of an encrypted one."""
+    """Whether the key names an encrypted backup."""
     return key.endswith(BACKUP_SUFFIXES[1])
 
 
 def plain_key(key: str) -> str:
-    """A backup's key without the suffix for encryption. It is the same in every target."""
+    """Return a backup's key without the encryption suffix. It is the same in every target."""
     return key.removesuffix(_AGE_SUFFIX) if is_encrypted(key) else key
 
 
 def stored_key(key: str, *, encrypted: bool) -> str:
-    """The key of this backup where it is encrypted, or where it is not."""
+    """Return a backup's key with or without the encryption suffix."""
     return plain_key(key) + (_AGE_SUFFIX if encrypted else "")
 
 
 def beside(backup: str, key: str) -> str:
-    """The key of a receipt or statement, as it is beside `backup`: the same backup in another target."""
-    rest = key.removeprefix(plain_key(backup))
-    return backup + (rest.removeprefix(_AGE_SUFFIX) if rest.startswith(f"{_AGE_SUFFIX}.") else rest)
+    """Translate the `key` of a receipt or attestation for `backup`, the same backup in another target.
+
+    The two may differ in the encryption suffix.
+    """
+    suffix = key.removeprefix(plain_key(backup))
+    if suffix.startswith(f"{_AGE_SUFFIX}."):
+        suffix = suffix.removeprefix(_AGE_SUFFIX)
+    return backup + suffix
 
 
 def receipt_key(key: str) -> str:
-    """The key of a backup's receipt."""
+    """Return the key of a backup's receipt."""
     return key + _RECEIPT_SUFFIX
 
 
 def backup_key_of_receipt(key: str) -> str | None:
-    """The key of the backup that a receipt belongs to. None if the key is not a receipt's."""
-    body = key.removesuffix(_RECEIPT_SUFFIX)
-    if body == key or parse_key(body, body.rpartition("/")[0]) is None:
+    """Return the key of the backup that a receipt belongs to. None if the key is not a receipt's."""
+    backup = key.removesuffix(_RECEIPT_SUFFIX)
+    if backup == key or parse_key(backup, backup.rpartition("/")[0]) is None:
         return None
-    return body
+    return backup
 
 
 def attestation_key(key: str, what: str, moment: datetime) -> str:
-    """The key of a statement about the backup at `key`: what happened to it (as "opened"), and when."""
+    """Build the key of an attestation of the backup at `key`, from its kind (e.g. "opened") and time."""
     return f"{key}.{what}-{_stamp(moment)}{_RECEIPT_SUFFIX}"
 
 
 def pin_key(key: str, until: datetime) -> str:
-    """The key of the object that protects a backup from retention until this time."""
+    """Build the key of the pin that protects a backup from retention until this time."""
     return attestation_key(key, "pinned", until)
 
 
@@ -205,46 +209,46 @@ class AttestationName(NamedTuple):
 
 def parse_attestation_key(key: str) -> AttestationName | None:
     """Parse the key of an attestation. Returns None for any other key."""
-    found = _ATTESTED.fullmatch(key)
-    if found is None or parse_key(found["key"], found["key"].rpartition("/")[0]) is None:
+    match = _ATTESTED.fullmatch(key)
+    if match is None or parse_key(match["key"], match["key"].rpartition("/")[0]) is None:
         return None
-    moment = _moment(found)
-    return None if moment is None else AttestationName(found["key"], found["what"], moment)
+    moment = _moment(match)
+    return None if moment is None else AttestationName(match["key"], match["what"], moment)
 
 
 def named_statements(keys: Iterable[str], kinds: Container[str]) -> list[AttestationName]:
-    """The statements of these kinds among the keys, the oldest first."""
+    """Parse the keys, and return the attestations of these kinds, oldest first."""
     names = (name for name in map(parse_attestation_key, keys) if name is not None and name.what in kinds)
     return sorted(names, key=lambda name: name.moment)
 
 
 class HistoryName(NamedTuple):
-    """The parts of the key of a record in the history."""
+    """The parts of a history record's key."""
 
     #: The cluster's folder.
     prefix: str
     moment: datetime
-    #: How long it is kept at least.
+    #: The minimum number of days that the record is kept.
     days: int
     digest: str
 
 
 def history_key(name: HistoryName) -> str:
-    """The key of a record in the history."""
+    """Build the key of a history record."""
     return f"{name.prefix}/history/{_stamp(name.moment)}-{name.days}d-{name.digest}.snap.json"
 
 
 def parse_history_key(key: str, prefix: str) -> HistoryName | None:
     """Parse the key of a record in the history of the cluster at `prefix`. Returns None for any other key."""
     folder, _, name = key.rpartition("/")
-    found = _HISTORY.fullmatch(name) if folder == f"{prefix}/history" else None
-    if found is None or (moment := _moment(found)) is None:
+    match = _HISTORY.fullmatch(name) if folder == f"{prefix}/history" else None
+    if match is None or (moment := _moment(match)) is None:
         return None
-    return HistoryName(prefix, moment, int(found["days"]), found["digest"])
+    return HistoryName(prefix, moment, int(match["days"]), match["digest"])
 
 
 def backup_key_of_companion(key: str) -> str | None:
-    """The key of the backup that `<backup>.<anything>.json` is beside. None for any other key."""
+    """Return the backup's key for a companion object, `<backup>.<anything>.json`. None for any other key."""
     folder, _, name = key.rpartition("/")
     stem, _, rest = name.partition(f"{SNAPSHOT_SUFFIX}.")
     backup = stored_key(f"{folder}/{stem}{SNAPSHOT_SUFFIX}", encrypted=rest.startswith("age."))
@@ -254,17 +258,17 @@ def backup_key_of_companion(key: str) -> str | None:
 def parse_key(key: str, prefix: str) -> BackupName | None:
     """Parse the key of a backup directly below `prefix`. Returns None for any other key."""
     folder, _, name = key.rpartition("/")
-    found = _NAME.fullmatch(name)
-    if folder != prefix or found is None:
+    match = _NAME.fullmatch(name)
+    if folder != prefix or match is None:
         return None
-    taken = _moment(found)
+    taken = _moment(match)
     if taken is None:
         return None
-    return BackupName(prefix=prefix, taken=taken, id=found["id"], kind=found["kind"] or "")
+    return BackupName(prefix=prefix, taken=taken, id=match["id"], kind=match["kind"] or "")
 
 
 def short_name(key: str) -> str:
-    """The ID that `list` shows and commands accept: "5c7ad90e". The key of any other object stays as it is.
+    """Return the ID that `list` shows and commands accept: "5c7ad90e". Other keys are returned unchanged.
 
     A break-glass copy keeps the digits of its original, so its ID has the class: "break-glass-5c7ad90e".
     """
@@ -275,33 +279,33 @@ def short_name(key: str) -> str:
 
 
 def backups_named_in(text: str) -> list[str]:
-    """The names of the backups in a message, without their folders."""
-    words = (word.rpartition("/") for word in re.split(r"[\s:;,]+", text))
-    return [name for folder, _, name in words if parse_key(f"{folder}/{name}", folder)]
+    """Return the file names of the backups that a message mentions."""
+    split_paths = (word.rpartition("/") for word in re.split(r"[\s:;,]+", text))
+    return [name for folder, _, name in split_paths if parse_key(f"{folder}/{name}", folder)]
 
 
 def short_id(cluster_uid: str, slot: datetime, attempt: int) -> str:
-    """8 hex digits that distinguish clusters and attempts. The same arguments give the same digits."""
+    """Derive a backup's 8 hex digits, deterministically. They distinguish clusters and attempts."""
     return _digits(cluster_uid, _in_utc(slot).isoformat(timespec="seconds"), str(attempt))
 
 
 def run_nonce(secret: str, key: str) -> str:
-    """32 hex digits that prove that a receipt for `key` was written by someone who knows `secret`."""
+    """Derive 32 hex digits that prove that the writer of the receipt for `key` knew `secret`."""
     return sha256(f"{secret}\n{key}".encode()).hexdigest()[:32]
 
 
 def run_name(cluster: str, slot: datetime, attempt: int = 1) -> str:
-    """The name of a run (of its Job): `backup-<cluster>-<YYYYMMDD-HHMMSS>[-r2]`.
+    """Build the name of a backup run (and its Job): `backup-<cluster>-<YYYYMMDD-HHMMSS>[-r2]`.
 
     A cluster's name that is too long or has dots is shortened, and gets 8 hex digits of its hash. So the
     run's name is a DNS label, and unique to the cluster.
     """
-    ending = _in_utc(slot).strftime("-%Y%m%d-%H%M%S") + (f"-r{attempt}" if attempt > 1 else "")
-    return f"backup-{_in_label(cluster, _LONGEST_RUN_NAME - len('backup-') - len(ending))}{ending}"
+    suffix = _in_utc(slot).strftime("-%Y%m%d-%H%M%S") + (f"-r{attempt}" if attempt > 1 else "")
+    return f"backup-{_in_label(cluster, _LONGEST_RUN_NAME - len('backup-') - len(suffix))}{suffix}"
 
 
 class Task(StrEnum):
-    """Work that a manager starts beside backups and restores. It is the first part of its runs' names."""
+    """The runs that a manager starts other than backups and restores. The value prefixes the run's name."""
 
     CHECK = "check"
     SCRUB = "scrub"
@@ -311,12 +315,12 @@ class Task(StrEnum):
 
 
 def check_run_name(cluster: str, digits: str) -> str:
-    """The name of a check's run (of its Job): `check-<cluster>-<8 hex>`, shortened as `run_name` does."""
+    """Build the name of a check run (and its Job): `check-<cluster>-<8 hex>`, shortened like `run_name`."""
     return _task_run_name(Task.CHECK, cluster, f"-{digits}")
 
 
 def task_run_name(task: Task, cluster: str, slot: datetime, target: str = "") -> str:
-    """The name of a scheduled task's run: `<task>-<cluster>-<YYYYMMDD-HHMMSS>[-<target>]`, shortened."""
+    """Build a scheduled task's run name: `<task>-<cluster>-<YYYYMMDD-HHMMSS>[-<target>]`, shortened."""
     return _task_run_name(task, cluster, f"{_in_utc(slot):-%Y%m%d-%H%M%S}-{target}".rstrip("-"))
 
 
@@ -325,7 +329,7 @@ def _task_run_name(task: Task, cluster: str, ending: str) -> str:
 
 
 def task_of_run(name: str) -> Task | None:
-    """The task that a run carries out, by its name. None for a backup and a restore."""
+    """Return the task that a run's name starts with. None for backups and restores."""
     return next((task for task in Task if name.startswith(f"{task}-")), None)
 
 
@@ -335,22 +339,22 @@ def is_upkeep(name: str) -> bool:
 
 
 def check_digits(*parts: str) -> str:
-    """8 hex digits that distinguish checks. The same parts give the same digits."""
+    """Derive the 8 hex digits that distinguish check runs, deterministically."""
     return _digits(*parts)
 
 
 def restore_run_name(restore: str) -> str:
-    """The name of a restore's run (of its Job): `restore-<restore>`, shortened as `run_name` does."""
+    """Build the name of a restore run (and its Job): `restore-<restore>`, shortened like `run_name`."""
     return f"restore-{_in_label(restore, _LONGEST_RUN_NAME - len('restore-'))}"
 
 
 def _stamp(moment: datetime) -> str:
-    """A time in a key: "2026-11-22T02-00-00Z"."""
+    """Format a time for a key: "2026-11-22T02-00-00Z"."""
     return _in_utc(moment).replace(tzinfo=None).isoformat(timespec="seconds").replace(":", "-") + "Z"
 
 
 def _moment(found: re.Match[str]) -> datetime | None:
-    """The time in a key. None for an impossible one such as the 31st of February."""
+    """Parse the timestamp of a matched key. None for an invalid date such as the 31st of February."""
     try:
         return datetime.fromisoformat(f"{found['date']}T{found['time'].replace('-', ':')}+00:00")
     except ValueError:
@@ -364,11 +368,11 @@ def _in_utc(moment: datetime) -> datetime:
 
 
 def _in_label(name: str, room: int) -> str:
-    """The name as a part of a DNS label. If it is too long, its beginning and 8 hex digits."""
+    """Fit a name into a DNS label: if it is too long or has dots, truncate it and append a hash."""
     if len(name) <= room and "." not in name:
         return name
-    kept = name.replace(".", "-")[: room - 9].rstrip("-")
-    return f"{kept}-{_digits(name)}"
+    truncated = name.replace(".", "-")[: room - 9].rstrip("-")
+    return f"{truncated}-{_digits(name)}"
 
 
 def _digits(*parts: str) -> str:
@@ -376,14 +380,15 @@ def _digits(*parts: str) -> str:
 
 
 def folder_of(key: str) -> str:
-    """The folder of an object, without the final slash."""
+    """Return the folder of an object, without the trailing slash."""
     return key.rpartition("/")[0]
 
 
 def moved_to(folder: str, key: str) -> str:
-    """The key that an object has in `folder`, if that is its cluster's folder below any path prefix.
+    """Return the key that an object has after a move to `folder`.
 
-    The key of an object of another cluster is returned as it is.
+    A move may change only the path prefix. If `folder` has another namespace or cluster, the key is returned
+    unchanged.
     """
     moved = f"{folder}/{key.rpartition('/')[2]}"
     return moved if moved.split("/")[-_KEPT_PARTS:] == key.split("/")[-_KEPT_PARTS:] else key

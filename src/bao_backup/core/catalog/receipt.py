@@ -1,4 +1,4 @@
-"""The receipt: a small JSON object beside each backup. It is written last, and makes the backup count.
+"""The receipt: a small JSON object next to each backup. It is written last, and makes the backup count.
 
 Format (version 1): one JSON object with the fields of `Receipt`. Readers accept unknown fields, and refuse
 unknown versions.
@@ -52,24 +52,24 @@ class Fingerprint(NamedTuple):
 
 
 class Encryption(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """Who can decrypt an object, and what they get."""
+    """The recipients of an encrypted object, and the size and digest of its plaintext."""
 
     format: str = "age"
-    #: Their public keys. Empty if unknown, as for an adopted backup.
+    #: The recipients' public keys. Empty if unknown, as for an adopted backup.
     recipients: tuple[str, ...]
     snapshot_size: int
     snapshot_sha256: str
 
 
 class EncryptedContents(Contents, frozen=True, kw_only=True):
-    """A snapshot's contents, with the object that it was encrypted into."""
+    """A snapshot's contents, plus the fingerprint and recipients of its encrypted object."""
 
     stored: Fingerprint
     recipients: tuple[str, ...]
 
 
 def stored_as(contents: Contents) -> Fingerprint:
-    """The object that holds this snapshot."""
+    """Return the fingerprint of the stored object: of the ciphertext, if the snapshot is encrypted."""
     if isinstance(contents, EncryptedContents):
         return contents.stored
     return Fingerprint(contents.size, contents.sha256)
@@ -91,7 +91,7 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     stream_started: Moment | None = None
     finished: Moment | None = None
     slot: Moment | None = None
-    #: Identifies the run, for another start of the same run.
+    #: Identifies the run, so that it recognises its own receipt after a restart.
     nonce: str = ""
     trigger: Trigger | None = None
     cluster: ClusterIdentity
@@ -101,29 +101,29 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
     members: dict[str, str]
     inventory: Inventory
     verification: Verification
-    #: Whether it was compared with the backup before it, which may hold more. Earlier versions do not say.
+    #: Whether its inventory was compared with the previous backup's. Earlier versions omit the field.
     compared: bool = True
-    #: What earlier backups held more, so that a loss adds up even after retention has deleted them.
+    #: The peak counts of earlier backups, so that a gradual loss adds up even after retention deletes them.
     peaks: tuple[Peak, ...] = ()
-    #: The key of the newest good backup before it, so that a report can tell an outage from a deletion.
-    #: Empty: there was none. None: unknown, as in adopted and earlier receipts.
+    #: The key of the previous good backup, so that a report can distinguish an outage from a deletion. Empty:
+    #: there was none. None: unknown, as in adopted and earlier receipts.
     previous: str | None = None
     #: A digest of the run's `trustedKeys`, so that the next run notices a change. Empty without any.
     trust: str = ""
-    #: The end of the object's lock, if the target locks objects. The receipt has the same lock.
+    #: When the object's lock expires, if the target locks objects. The receipt has the same lock.
     locked_until: Moment | None = None
     tool: str
-    #: The folder that the backup was made in, if it was read below another path prefix. `key` and `previous`
-    #: then name the objects where they are. `decode_receipt` sets it, and it is never stored.
+    #: The backup's original folder, if it was read below another path prefix. `key` and `previous` then name
+    #: the current locations. `decode_receipt` sets it, and it is never stored.
     moved_from: str | msgspec.UnsetType = msgspec.UNSET
 
     @property
     def moved(self) -> bool:
-        """Whether it was made below another path prefix, which may be all that separates two clusters."""
+        """Whether the backup comes from another path prefix, which may be all that separates two clusters."""
         return self.moved_from is not msgspec.UNSET
 
     def as_written(self) -> Receipt:
-        """The receipt as it is stored and signed: that of a moved backup has the keys of its first folder."""
+        """Return the receipt as it is stored and signed: for a moved backup, with its original keys."""
         if self.moved_from is msgspec.UNSET:
             return self
         return replace(_in_folder(self, self.moved_from), moved_from=msgspec.UNSET)
@@ -135,14 +135,16 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def stored(self) -> Fingerprint:
-        """The object. Checking it needs no key."""
+        """The fingerprint of the stored object. Checking it needs no decryption key."""
         return Fingerprint(self.size, self.sha256)
 
     @property
     def plain(self) -> Fingerprint:
-        """The snapshot. It is the same in every target."""
-        inside = self.encryption
-        return Fingerprint(inside.snapshot_size, inside.snapshot_sha256) if inside else self.stored
+        """The fingerprint of the plaintext snapshot. It is the same in every target."""
+        encryption = self.encryption
+        return (
+            Fingerprint(encryption.snapshot_size, encryption.snapshot_sha256) if encryption else self.stored
+        )
 
     @property
     def recipients(self) -> tuple[str, ...]:
@@ -150,29 +152,31 @@ class Receipt(Value, frozen=True, kw_only=True, omit_defaults=False):
         return self.encryption.recipients if self.encryption else ()
 
     def before_encryption(self) -> Receipt:
-        """The receipt of the same backup in a target that does not encrypt."""
+        """Return the receipt that this backup has in a target without encryption."""
         size, sha256 = self.plain
         return replace(self, key=plain_key(self.key), size=size, sha256=sha256, encryption=None)
 
     def of_object(self, contents: Contents) -> Receipt:
-        """This receipt of a plain snapshot, for the object that holds `contents`."""
+        """Adapt this receipt of a plain snapshot to the object, possibly encrypted, that holds `contents`."""
         if not isinstance(contents, EncryptedContents):
             return self
         size, sha256 = contents.stored
-        inside = Encryption(
+        encryption = Encryption(
             recipients=contents.recipients, snapshot_size=contents.size, snapshot_sha256=contents.sha256
         )
         key = stored_key(self.key, encrypted=True)
-        return replace(self, key=key, size=size, sha256=sha256, encryption=inside)
+        return replace(self, key=key, size=size, sha256=sha256, encryption=encryption)
 
 
 def _in_folder(receipt: Receipt, folder: str) -> Receipt:
-    previous = receipt.previous and moved_to(folder, receipt.previous)
+    previous = receipt.previous
+    if previous:
+        previous = moved_to(folder, previous)
     return replace(receipt, key=moved_to(folder, receipt.key), previous=previous)
 
 
 def identity_of(namespace: str, name: str, leader: Leader | None) -> ClusterIdentity:
-    """The cluster's identity, with the data of its leader if there is one."""
+    """Build a cluster's identity, with the ID, name and version from its leader if there is one."""
     return ClusterIdentity(
         namespace=namespace,
         name=name,
@@ -185,7 +189,7 @@ def identity_of(namespace: str, name: str, leader: Leader | None) -> ClusterIden
 def adopted_receipt(
     key: str, contents: Contents, cluster: ClusterIdentity, verification: Verification, tool: str
 ) -> Receipt:
-    """The receipt for a stored object without one, after the whole object was verified."""
+    """Build the receipt for a stored object that has none, after the whole object was verified."""
     return Receipt(
         key=key,
         size=contents.size,
@@ -201,7 +205,7 @@ def adopted_receipt(
 
 
 def encode_receipt(receipt: Receipt) -> bytes:
-    """Encode the receipt as indented JSON, for people who read it in the bucket."""
+    """Encode the receipt as indented JSON, so that it is readable in the bucket."""
     return msgspec.json.format(msgspec.json.encode(receipt.as_written()), indent=2) + b"\n"
 
 
@@ -214,7 +218,7 @@ class _ReceiptLock(msgspec.Struct, rename="camel"):
 
 
 def locked_until(body: bytes) -> datetime | None:
-    """The end of the backup's lock. None without a lock, or if the receipt cannot be read."""
+    """Return the lock's expiry from an encoded receipt. None without a lock, or if it cannot be decoded."""
     try:
         return decode_json(body, _ReceiptLock).locked_until
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError):
@@ -222,7 +226,7 @@ def locked_until(body: bytes) -> datetime | None:
 
 
 def decode_receipt(body: bytes, key: str) -> Receipt:
-    """Read the receipt of the backup `key`, which may be moved. Raises VerificationError if invalid."""
+    """Decode the receipt of the backup `key`, which may be moved. Raises VerificationError if invalid."""
     doing = f"read the receipt of {key}"
     hint = "delete the receipt; bao-backup verify then reads the backup and writes a new one"
     if len(body) > MAXIMUM_RECEIPT_SIZE:

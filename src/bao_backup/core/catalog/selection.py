@@ -1,4 +1,4 @@
-"""Selects backups of a catalogue by time, class, state and number."""
+"""Selects backups from a catalog by time, class, state and count, and parses the times that users give."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ EXPECTED_FUTURE = EXPECTED_TIME.replace("how long ago", "how long from now")
 
 # RFC 3339. A space instead of the T is also allowed, since `list` prints it.
 _TIME = re.compile(r"\d{4}-\d{2}-\d{2}[Tt ]\d{2}:\d{2}:\d{2}(?:\.\d{1,9})?(?:[Zz]|[+-]\d{2}:\d{2})", re.ASCII)
-#: A time as it stands in a backup's key. For Python and RE2.
+#: The timestamp in a backup's key. Valid in both Python and RE2.
 KEY_TIME = r"^([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9]{2})-([0-9]{2})-([0-9]{2})Z$"
 _TIME_HINT = "write the time in one of these forms"
 _DATE = re.compile(r"\d{4}-\d{2}-\d{2}", re.ASCII)
@@ -35,7 +35,7 @@ _LONGEST_TEXT = 100
 
 
 def with_colons(text: str) -> str:
-    """The time of a backup's key in RFC 3339. Any other text is returned as it is."""
+    """Convert the timestamp of a backup's key to RFC 3339. Any other text is returned unchanged."""
     return re.sub(KEY_TIME, r"\1:\2:\3Z", text)
 
 
@@ -62,7 +62,8 @@ def parse_moment(text: str, now: datetime, *, end_of_day: bool = False) -> datet
         if _DATE.fullmatch(text):
             day = datetime.fromisoformat(text).date()
             return datetime.combine(day, time.max if end_of_day else time.min, UTC)
-        ago = parse_duration(text.removesuffix(" ago").replace(" ", "") if _AGE.fullmatch(text) else text)
+        duration_text = text.removesuffix(" ago").replace(" ", "") if _AGE.fullmatch(text) else text
+        ago = parse_duration(duration_text)
         if ago >= timedelta():
             return now - ago
     except (ValueError, OverflowError, ConfigurationError):
@@ -92,20 +93,24 @@ def parse_future(text: str, now: datetime) -> datetime:
 
 
 def encryption_stopped(backups: Iterable[StoredBackup]) -> StoredBackup | None:
-    """The first plain backup after the last encrypted one, while it is news. `backups` are newest first.
+    """Return the first plaintext backup after the last encrypted one, if encryption stopped recently.
 
-    A CRD that drops the field, or a forgotten option, ends encryption without anybody deciding it. What a
-    fallback encrypted says nothing about this target.
+    `backups` are newest first. A CRD that drops the field, or a forgotten option, turns encryption off by
+    accident. Backups that a fallback target encrypted are ignored: they say nothing about this target.
     """
-    good = [each for each in backups if each.good and not (each.relayed and is_encrypted(each.key))]
-    plain = list(takewhile(lambda each: not is_encrypted(each.key), good))
-    if not plain or len(plain) == len(good) or plain[0].taken - plain[-1].taken > _STOP_IS_NEWS:
+    good = [backup for backup in backups if backup.good and not (backup.relayed and is_encrypted(backup.key))]
+    plaintext = list(takewhile(lambda backup: not is_encrypted(backup.key), good))
+    if (
+        not plaintext
+        or len(plaintext) == len(good)
+        or plaintext[0].taken - plaintext[-1].taken > _STOP_IS_NEWS
+    ):
         return None
-    return plain[-1]
+    return plaintext[-1]
 
 
 def parse_class(text: str) -> str:
-    """The class in the form of keys: "" for "ordinary".
+    """Parse a class name into the form that keys use: "" for "ordinary".
 
     Raises:
         ConfigurationError: it is not lower-case words joined by single dashes.
@@ -115,7 +120,7 @@ def parse_class(text: str) -> str:
 
 #: How far the clock of a run may be ahead of the watchdog's.
 CLOCK_TOLERANCE = timedelta(minutes=2)
-#: The end of encryption is a finding for so long. Retention may keep encrypted backups for years.
+#: How long it is a finding that encryption stopped. Retention may keep encrypted backups for years.
 _STOP_IS_NEWS = timedelta(days=30)
 ENCRYPTION_STOPPED = "backups are stored in plaintext, though earlier ones in this target are encrypted"
 
@@ -150,59 +155,63 @@ class Selection(Value, frozen=True, kw_only=True):
         )
 
     def of(self, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
-        """The selected backups of one cluster. `backups` must be sorted, newest first."""
-        wanted = tuple(backup for backup in backups if self.wants(backup))
+        """Return the selected backups of one cluster. `backups` must be sorted newest first."""
+        matching = tuple(backup for backup in backups if self.wants(backup))
         if self.latest:
-            return newest_good(wanted, any_class=self.kind is not None)
-        return wanted[: self.limit]
+            return newest_good(matching, any_class=self.kind is not None)
+        return matching[: self.limit]
 
 
 def newest_good(backups: Iterable[StoredBackup], *, any_class: bool = False) -> tuple[StoredBackup, ...]:
-    """The first of `good_backups`. Empty if there is none."""
+    """Return the first of `good_backups` as a tuple, which is empty if there is none."""
     return tuple(islice(good_backups(backups, any_class=any_class), 1))
 
 
 def good_backups(backups: Iterable[StoredBackup], *, any_class: bool = False) -> Iterator[StoredBackup]:
-    """The backups that "latest" may select, in the same order.
+    """Yield the backups that "latest" may select, in the given order.
 
     "latest" never selects a `pre-restore` backup, which holds the data that a restore replaced, nor a
     `break-glass` backup, which other keys open.
     """
-    return (b for b in backups if b.good and (any_class or b.kind not in KINDS_BY_NAME))
+    return (backup for backup in backups if backup.good and (any_class or backup.kind not in KINDS_BY_NAME))
 
 
 def of_one_slot(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """Two good backups of each of the newest two slots that have more than one; empty if none has.
+    """Return two good backups from each of the two newest slots that have duplicates. Empty if none has.
 
-    A cluster has one good backup for each slot, so they are probably of two clusters, or of two managers.
-    `backups` must be sorted, newest first.
+    A cluster has one good backup per slot, so duplicates probably come from two clusters or two managers.
+    `backups` must be sorted newest first.
     """
-    slots = groupby((backup for backup in backups if backup.good), lambda each: (each.taken, each.kind))
-    pairs = (tuple(islice(of_slot, 2)) for _, of_slot in slots)
-    return tuple(chain.from_iterable(islice((pair for pair in pairs if len(pair) > 1), 2)))
+    good = (backup for backup in backups if backup.good)
+    slots = groupby(good, lambda backup: (backup.taken, backup.kind))
+    first_two_per_slot = (tuple(islice(slot_backups, 2)) for _, slot_backups in slots)
+    duplicates = (pair for pair in first_two_per_slot if len(pair) > 1)
+    return tuple(chain.from_iterable(islice(duplicates, 2)))
 
 
 def describe_newer(
     chosen: StoredBackup, backups: Iterable[StoredBackup], before: datetime | None = None
 ) -> tuple[str, ...]:
-    """A line for each state of the backups that "latest" skipped: people should know what is missing.
+    """Return warnings about the newer backups that "latest" skipped, one per kind of fault.
 
-    With `before`, later ones are not missing. `backups` are sorted, newest first.
+    Backups taken after `before` are ignored. `backups` must be sorted newest first.
     """
     skipped: dict[str, list[StoredBackup]] = {}
     for backup in backups:
-        newer = backup.taken > chosen.taken and (before is None or backup.taken <= before)
-        if newer and not backup.good and backup.kind not in KINDS_BY_NAME:
+        is_newer = backup.taken > chosen.taken and (before is None or backup.taken <= before)
+        if is_newer and not backup.good and backup.kind not in KINDS_BY_NAME:
             skipped.setdefault(describe_fault(backup), []).append(backup)
-    return tuple(
-        f"{found[0].key} is newer and was passed over: {fault}"
-        + (f"; so {'was' if len(found) == 2 else 'were'} {len(found) - 1} more" if len(found) > 1 else "")
-        for fault, found in skipped.items()
-    )
+    warnings = []
+    for fault, faulty in skipped.items():
+        warning = f"{faulty[0].key} is newer and was passed over: {fault}"
+        if more := len(faulty) - 1:
+            warning += f"; so {'was' if more == 1 else 'were'} {more} more"
+        warnings.append(warning)
+    return tuple(warnings)
 
 
 def describe_moved(receipt: Receipt, *, chosen: bool) -> str:
-    """The warning for a moved backup that "latest" chose for lack of another, or passed over."""
+    """Return the warning for a moved backup that "latest" either skipped, or chose as a last resort."""
     origin = f"it was moved here from {receipt.moved_from}, so it may be another cluster's"
     if chosen:
         return f"{receipt.key} is the latest only because no good backup was made in this folder: {origin}"
@@ -210,7 +219,7 @@ def describe_moved(receipt: Receipt, *, chosen: bool) -> str:
 
 
 def describe_fault(backup: StoredBackup) -> str:
-    """Why the backup is not good, for people."""
+    """Explain why the backup is not good."""
     if backup.lost:
         return "the backup is missing, and only its receipt is left"
     if backup.damaged:
@@ -221,5 +230,5 @@ def describe_fault(backup: StoredBackup) -> str:
 
 
 def candidates(backups: Iterable[StoredBackup], now: datetime) -> Iterator[StoredBackup]:
-    """The backups that may count as the newest one, newest first. The future never counts."""
-    return (each for each in good_backups(backups) if each.taken <= now + CLOCK_TOLERANCE)
+    """Yield the backups that may count as the latest, newest first, except those dated in the future."""
+    return (backup for backup in good_backups(backups) if backup.taken <= now + CLOCK_TOLERANCE)

@@ -1,4 +1,4 @@
-"""The report for an auditor: which backups were taken and proven, and the measured RPO and RTO."""
+"""The data of the audit report: which backups were taken and checked, and the measured RPO and RTO."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bao_backup.core.catalog.names import KINDS_BY_NAME, parse_key
 from bao_backup.core.retention.holds import Hold, Release
 from bao_backup.core.values import Moment, Value
 
-#: The kinds of statements that a report lists for each backup.
+#: The kinds of attestations that a report lists for each backup.
 REPORTED_KINDS = (AttestationKind.VERIFIED, AttestationKind.OPENED, AttestationKind.DRILLED)
 #: Why a backup is neither good nor bad.
 RECEIPT_ARCHIVED = "not checked: its receipt or signature is archived"
@@ -27,18 +27,18 @@ class Finding(Value, frozen=True, kw_only=True, omit_defaults=False):
     kind: AttestationKind
     time: Moment
     passed: bool = True
-    #: The id of the trusted key that signed the statement. Empty without trusted keys.
+    #: The id of the trusted key that signed the attestation. Empty without trusted keys.
     signed_by: str = ""
     #: Why it failed.
     message: str = ""
-    #: The statement of a drill, with its level and its time.
+    #: The predicate of a drill, with its level and duration.
     drill: DrilledBackup | None = None
     #: Whether the backup is encrypted, and an identity decrypted it for this check.
     decrypted: bool = False
 
 
 class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """One backup, and what was found out about it in the time of the report."""
+    """One backup, with its checks during the report period."""
 
     key: str
     #: The time of the data.
@@ -46,7 +46,7 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     size: int
     #: Empty if the receipt cannot be read.
     sha256: str = ""
-    #: Whether it counts as good; else `why` not.
+    #: Whether it counts as good. If not, `why` has the reason.
     good: bool
     why: str = ""
     #: The id of the trusted key that signed the receipt. Empty without trusted keys.
@@ -55,59 +55,59 @@ class ReportedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
     findings: tuple[Finding, ...] = ()
     #: The id of the server's cluster, from the receipt.
     cluster_id: str = ""
-    #: The end of its object lock.
+    #: When its object lock expires.
     locked_until: Moment | None = None
     #: It, or its receipt, is in an archive tier.
     archived: bool = False
-    #: As in its receipt.
+    #: The key of the previous good backup, from the receipt.
     previous: str | None = None
     #: When it was deleted. None: it is stored.
     deleted: Moment | None = None
 
     @property
     def unknown(self) -> bool:
-        """Whether it is unknown if the backup is good."""
+        """Whether the backup's state is unknown, because its receipt or signature is archived."""
         return self.why == RECEIPT_ARCHIVED
 
 
 class RejectedStatement(Value, frozen=True, kw_only=True):
-    """An object beside a backup that claims something, and does not count."""
+    """An attestation that is invalid or untrusted, and does not count."""
 
     key: str
     why: str
 
 
 class UnknownPeriod(Value, frozen=True, kw_only=True):
-    """A time in which backups may have been deleted without a record, with their checks."""
+    """A period in which backups and their checks may have been deleted without a record."""
 
     start: Moment
     end: Moment
-    #: The longest time between two good backups that are known in it.
+    #: The longest gap between two known good backups in the period.
     at_most_seconds: float
 
 
 class RecoveryPoint(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The measured RPO: the longest time without a new good backup, outside the `unknown` periods.
 
-    If no time between two backups is on record, it is the upper limit that the known backups set.
+    If no gap between two backups is on record, it is the upper bound that the known backups give.
     """
 
     seconds: float
     start: Moment
     #: The next good backup, or the time of the report.
     end: Moment
-    #: Since the last good backup that is stored.
+    #: The age of the newest good backup that is still stored.
     since_last_seconds: float
-    #: Where the measurement begins: at the report's beginning, or later, at the oldest good backup.
+    #: The start of the measurement: that of the report period, or the oldest good backup if that is later.
     covered_since: Moment
-    #: The part of the report's time before that. Nothing is known about it.
+    #: The part of the report period before `covered_since`. Nothing is known about it.
     uncovered_seconds: float
     unknown: tuple[UnknownPeriod, ...] = ()
 
     @property
     def measured(self) -> bool:
         """Whether the longest gap is on record, and not only an upper limit."""
-        return not any(each.start <= self.start < each.end for each in self.unknown)
+        return not any(period.start <= self.start < period.end for period in self.unknown)
 
 
 class RecoveryTime(Value, frozen=True, kw_only=True, omit_defaults=False):
@@ -120,7 +120,7 @@ class RecoveryTime(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class Totals(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """How many backups were taken in the time of the report, and how many were checked in it."""
+    """How many backups were taken and checked during the report period."""
 
     taken: int
     good: int
@@ -132,7 +132,7 @@ class Totals(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """What the store proves about one cluster's backups."""
+    """The audit report on one cluster's backups in one store."""
 
     location: str
     prefix: str
@@ -146,45 +146,47 @@ class Report(Value, frozen=True, kw_only=True, omit_defaults=False):
     recovery_point: RecoveryPoint | None
     #: None if no drill passed.
     recovery_time: RecoveryTime | None
-    #: Those that are stored, the newest first.
+    #: The stored backups, newest first.
     backups: tuple[ReportedBackup, ...]
     rejected: tuple[RejectedStatement, ...]
-    #: How many backups are not listed: they were taken, and last checked, before the report's time.
+    #: How many backups are not listed, because they were taken and last checked before the report period.
     older: int = 0
-    #: What holds retention back now, whatever the backup's age.
+    #: The current retention holds, whatever the backup's age.
     holds: tuple[Hold, ...] = ()
-    #: What people accepted, unpinned and discarded in the report's time, also of deleted backups.
+    #: What users accepted, unpinned and discarded during the report period, including deleted backups.
     releases: tuple[Release, ...] = ()
-    #: The backups that only the history knows, the newest first.
+    #: The backups that exist only in the history, newest first.
     deleted: tuple[ReportedBackup, ...] = ()
 
     @property
     def checks(self) -> list[tuple[ReportedBackup, Finding]]:
         """All checks, of stored and of deleted backups."""
-        return [(backup, each) for backup in (*self.backups, *self.deleted) for each in backup.findings]
+        return [(backup, check) for backup in (*self.backups, *self.deleted) for check in backup.findings]
 
 
 def merged(one: ReportedBackup, other: ReportedBackup) -> ReportedBackup:
-    """`one`, with the checks of another record of the same backup."""
-    findings = {(each.time, each.kind): each for each in (*other.findings, *one.findings)}
+    """Return `backup` with the checks from another record of the same backup added."""
+    findings = {(check.time, check.kind): check for check in (*other.findings, *one.findings)}
     return replace(one, findings=tuple(findings[key] for key in sorted(findings)))
 
 
 def totals(backups: Iterable[ReportedBackup], since: datetime) -> Totals:
-    """Count the backups. An older backup counts only for what was found out about it since then."""
+    """Count the backups and their checks. Of a backup taken before `since`, only the checks count."""
     backups = tuple(backups)
     taken = [backup for backup in backups if backup.taken >= since]
     findings = [finding for backup in backups for finding in backup.findings]
 
-    def passed(kind: AttestationKind) -> int:
-        return sum(any(f.kind is kind and f.passed for f in backup.findings) for backup in backups)
+    def count_passed(kind: AttestationKind) -> int:
+        return sum(
+            any(check.kind is kind and check.passed for check in backup.findings) for backup in backups
+        )
 
     return Totals(
         taken=len(taken),
         good=sum(backup.good for backup in taken),
-        verified=passed(AttestationKind.VERIFIED),
-        opened=passed(AttestationKind.OPENED),
-        drilled=passed(AttestationKind.DRILLED),
+        verified=count_passed(AttestationKind.VERIFIED),
+        opened=count_passed(AttestationKind.OPENED),
+        drilled=count_passed(AttestationKind.DRILLED),
         failed=sum(not finding.passed for finding in findings),
     )
 
@@ -193,27 +195,32 @@ def measure_recovery_point(
     known: Sequence[ReportedBackup], since: datetime, now: datetime
 ) -> RecoveryPoint | None:
     """Measure the RPO from stored and deleted backups. None if no good one is stored."""
-    good = [each for each in known if each.good and each.taken <= now]
-    good = sorted((each for each in good if _name(each.key)[0] not in KINDS_BY_NAME), key=lambda b: b.taken)
-    stored = [each.taken for each in good if each.deleted is None]
-    previous = {each.key: each.previous for each in known}
+    good = [backup for backup in known if backup.good and backup.taken <= now]
+    good = [backup for backup in good if _name(backup.key)[0] not in KINDS_BY_NAME]
+    good.sort(key=lambda backup: backup.taken)
+    stored_times = [backup.taken for backup in good if backup.deleted is None]
+    previous_keys = {backup.key: backup.previous for backup in known}
 
-    def on_record(earlier: str, later: str) -> bool:
-        """Whether the receipts lead from the later backup back to the earlier one, or beyond it."""
+    def are_linked(earlier: str, later: str) -> bool:
+        """Whether the receipts' `previous` links lead from the later backup to the earlier, or past it."""
         seen = set()
-        while (before := previous.get(later)) and before not in seen:
-            if before == earlier or _name(before)[1] <= _name(earlier)[1]:
+        key = previous_keys.get(later)
+        while key and key not in seen:
+            if key == earlier or _name(key)[1] <= _name(earlier)[1]:
                 return True
-            seen.add(later := before)
+            seen.add(key)
+            key = previous_keys.get(key)
         return False
 
-    unrecorded = {b.taken for a, b in pairwise(good) if not on_record(a.key, b.key)}
-    point = recovery_point([each.taken for each in good], since, now, unrecorded)
-    return replace(point, since_last_seconds=(now - stored[-1]).total_seconds()) if point and stored else None
+    unrecorded = {later.taken for earlier, later in pairwise(good) if not are_linked(earlier.key, later.key)}
+    point = recovery_point([backup.taken for backup in good], since, now, unrecorded)
+    if point is None or not stored_times:
+        return None
+    return replace(point, since_last_seconds=(now - stored_times[-1]).total_seconds())
 
 
 def _name(key: str) -> tuple[str, float]:
-    """The class and the slot in a backup's key. Any other text is later than all backups."""
+    """Return the class and the slot's timestamp from a backup's key. An invalid key sorts last."""
     name = parse_key(key, key.rpartition("/")[0])
     return (name.kind, name.taken.timestamp()) if name else ("", inf)
 
@@ -221,19 +228,20 @@ def _name(key: str) -> tuple[str, float]:
 def recovery_point(
     good: Sequence[datetime], since: datetime, now: datetime, unrecorded: Container[datetime] = ()
 ) -> RecoveryPoint | None:
-    """Measure the RPO from the times of the good backups, in any order. None without one.
+    """Measure the RPO from the times of the good backups, in any order. None if there are none.
 
-    The last backup before `since` counts as the start of the first gap. The time since the last backup is a
-    gap, too. The time before the oldest backup is none, but uncovered. The gaps that end at the times in
-    `unrecorded` may have had backups.
+    The last backup before `since` starts the first gap. The time since the last backup is a gap, too. The
+    time before the oldest backup is not a gap, but uncovered. A gap that ends at a time in `unrecorded` may
+    have contained backups that left no record.
     """
     times = sorted(time for time in good if time <= now)
     if not times:
         return None
-    begun = max((index for index, time in enumerate(times) if time < since), default=0)
-    gaps = list(pairwise(times[begun:]))
+    first_index = max((index for index, time in enumerate(times) if time < since), default=0)
+    gaps = list(pairwise(times[first_index:]))
     recorded = [gap for gap in gaps if gap[1] not in unrecorded]
-    start, end = max([*(recorded or gaps), (times[-1], now)], key=lambda gap: gap[1] - gap[0])
+    current_gap = (times[-1], now)
+    start, end = max([*(recorded or gaps), current_gap], key=lambda gap: gap[1] - gap[0])
     return RecoveryPoint(
         seconds=(end - start).total_seconds(),
         start=start,
@@ -248,15 +256,18 @@ def recovery_point(
 def _unknown_periods(
     gaps: Iterable[tuple[datetime, datetime]], unrecorded: Container[datetime]
 ) -> Iterator[UnknownPeriod]:
-    for unknown, in_a_row in groupby(gaps, key=lambda gap: gap[1] in unrecorded):
-        if unknown:
-            run = list(in_a_row)
-            longest = max(end - start for start, end in run)
-            yield UnknownPeriod(start=run[0][0], end=run[-1][1], at_most_seconds=longest.total_seconds())
+    """Merge consecutive unrecorded gaps into periods."""
+    for is_unrecorded, group in groupby(gaps, key=lambda gap: gap[1] in unrecorded):
+        if is_unrecorded:
+            consecutive = list(group)
+            longest = max(end - start for start, end in consecutive)
+            yield UnknownPeriod(
+                start=consecutive[0][0], end=consecutive[-1][1], at_most_seconds=longest.total_seconds()
+            )
 
 
 def recovery_time(backups: Iterable[ReportedBackup]) -> RecoveryTime | None:
-    """Measure the RTO: the longest recovery of the drills that came furthest. None if no drill passed."""
+    """Measure the RTO: the longest passed drill, preferring those beyond `Loaded`. None if none passed."""
     drills = [
         RecoveryTime(seconds=drill.seconds, key=backup.key, time=drill.time, level=drill.level)
         for backup in backups

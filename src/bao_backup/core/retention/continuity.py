@@ -1,4 +1,4 @@
-"""Decides whether a backup continues the one before it, and whether a person has accepted that it does not.
+"""Decides whether a backup continues the previous one, and whether an accepted break explains a new one.
 
 A backup that lost much data has shrunk. One whose Raft index is behind has forked: within one cluster the
 index never falls, not even across a restore, so it comes from other servers with the same cluster id.
@@ -34,7 +34,7 @@ FORK_ADVICE = (
     "if a restored clone of the cluster writes to this target, give the clone its own target and back up "
     "the original cluster; after that, or if you recovered from a disaster, run bao-backup accept"
 )
-#: What every message about a loss says, if a restore accounts for it.
+#: The phrase in every message about a loss that a restore accounts for.
 AFTER_RESTORE = "the likely cause is the restore"
 
 #: The longest time between a server's choice of a snapshot's index and the start of its stream.
@@ -44,7 +44,7 @@ _MAX_SERVERS = 3
 
 
 class Break(NamedTuple):
-    """A loss or a fork that happened after one backup, and no later than another one."""
+    """A loss or a fork that happened between two backups."""
 
     kind: AttestationKind
     #: The key of the marked backup.
@@ -56,41 +56,43 @@ class Break(NamedTuple):
 
 
 def break_of(key: str, mark: Mark) -> Break:
-    """What the mark on the backup `key` stands for."""
+    """Return the break that a mark on the backup `key` records."""
     if isinstance(mark, ForkedBackup):
         return Break(AttestationKind.FORKED, key, mark.previous)
     return Break(AttestationKind.SHRUNK, key, mark.previous, mark.areas)
 
 
 def is_certainly_earlier(before: Receipt, after: Receipt) -> bool:
-    """Whether the server chose the index of one snapshot before the other one was requested.
+    """Whether the server chose the Raft index of `before` earlier than `after` was requested.
 
-    Runs may overlap, and then their streams may start in the other order than their indexes.
+    Runs may overlap, and then their streams may start in the opposite order to their indexes.
     """
-    chosen_by = before.stream_started or before.finished
-    if chosen_by is None or after.started is None:
+    index_chosen_by = before.stream_started or before.finished
+    if index_chosen_by is None or after.started is None:
         return False
-    return chosen_by <= max(after.started, (after.stream_started or after.started) - _MAX_STREAM_DELAY)
+    stream_started = after.stream_started or after.started
+    return index_chosen_by <= max(after.started, stream_started - _MAX_STREAM_DELAY)
 
 
 def has_forked(before: Receipt, after: Receipt) -> bool:
-    """Whether a later backup of the same cluster is behind an earlier one."""
+    """Whether a later backup of the same cluster has a lower Raft index than an earlier one."""
     same_cluster = bool(after.cluster.id) and after.cluster.id == before.cluster.id
     return same_cluster and after.snapshot.index < before.snapshot.index
 
 
 def side_of(receipt: Receipt) -> ForkSide:
-    """What tells this backup's servers from those on the other side of a fork."""
+    """Return the Raft position and servers that identify this backup's side of a fork."""
     snapshot = receipt.snapshot
     addresses = tuple(server.address for server in snapshot.servers[:_MAX_SERVERS])
     return ForkSide(index=snapshot.index, term=snapshot.term, servers=addresses)
 
 
 def describe_break(mark: Mark) -> str:
-    """What was lost, or both sides of a fork."""
+    """Describe what a shrunk backup lost, or both sides of a fork."""
     previous = mark.previous.rpartition("/")[2]
     if isinstance(mark, ForkedBackup):
-        before, after = mark.before, mark.after
+        before = mark.before
+        after = mark.after
         behind = f"its Raft index {after.index} is behind {before.index} in {previous}"
         if after.servers == before.servers:
             return behind
@@ -100,18 +102,22 @@ def describe_break(mark: Mark) -> str:
 
 
 def describe_restore(restore: PastRestore) -> str:
-    """That this restore probably caused a loss."""
+    """Return the clause that names this restore as the likely cause of a loss."""
     return f"{AFTER_RESTORE} of {restore.restored} at {time_in_words(restore.time)}"
 
 
 def advice_on_loss(loss: str) -> str:
-    """What to do about "NAME has shrunk since NAME". Earlier releases name only the first backup."""
-    shrunk, *others = map(short_name, backups_named_in(loss.partition(";")[0]) or ["ID"])
-    accept = f"bao-backup accept {shrunk}"
-    look = f"bao-backup diff {others[0]} {shrunk}" if others else f"bao-backup show {shrunk}"
+    """Return the hint for a message of the form "NAME has shrunk since NAME".
+
+    Messages from earlier releases name only the first backup.
+    """
+    names = backups_named_in(loss.partition(";")[0]) or ["ID"]
+    shrunk_id, *other_ids = map(short_name, names)
+    accept = f"bao-backup accept {shrunk_id}"
+    review = f"bao-backup diff {other_ids[0]} {shrunk_id}" if other_ids else f"bao-backup show {shrunk_id}"
     if AFTER_RESTORE in loss:
-        return f"do not undo the restore if it was intended: check with {look}, and run {accept}"
-    return f"review the loss with {look}; restore any data deleted by mistake, and run {accept}"
+        return f"do not undo the restore if it was intended: check with {review}, and run {accept}"
+    return f"review the loss with {review}; restore any data deleted by mistake, and run {accept}"
 
 
 def is_caused_by(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, percent: int) -> bool:
@@ -119,37 +125,43 @@ def is_caused_by(mark: ShrunkBackup, undone: UndoneBackup, after: Receipt, perce
     servers = {server.address for server in after.snapshot.servers}
     if undone.servers and servers and servers.isdisjoint(undone.servers):
         return False  # a trial restore into other servers
-    by_restore = Break(AttestationKind.SHRUNK, after.key, mark.previous, undone.areas)
-    return bool(undone.areas) and is_explained(break_of(after.key, mark), [by_restore], percent)
+    restore_break = Break(AttestationKind.SHRUNK, after.key, mark.previous, undone.areas)
+    return bool(undone.areas) and is_explained(break_of(after.key, mark), [restore_break], percent)
 
 
 def is_explained(found: Break, known: Iterable[Break], percent: int) -> bool:
-    """Whether the `known` breaks account for this one, but for a rest that would not be marked by itself."""
+    """Whether the known breaks account for the detected one, leaving at most a loss too small to mark."""
     related = [other for other in known if is_same_event(found, other)]
     if not found.areas or not all(other.areas for other in related):
         return bool(related)
-    return not any(is_loss(_without(area, related), percent) for area in found.areas) and bool(related)
+    has_unexplained_loss = any(is_loss(_without(area, related), percent) for area in found.areas)
+    return bool(related) and not has_unexplained_loss
 
 
 def _without(area: AreaChange, related: Sequence[Break]) -> AreaChange:
-    """The change, as if the losses of the related breaks had not happened."""
+    """Return the area's change as if the losses of the related breaks had not happened."""
     explained = 0
     # Several targets' marks of one event start at the same backup, and count once.
-    for other in {plain_key(other.previous): other for other in related}.values():
-        for theirs in other.areas:
-            if f"{area.name}/".startswith(f"{theirs.name}/") or theirs.name.startswith(f"{area.name}/"):
-                explained += theirs.lost
+    by_previous_backup = {plain_key(other.previous): other for other in related}
+    for other in by_previous_backup.values():
+        for other_area in other.areas:
+            if f"{area.name}/".startswith(f"{other_area.name}/") or other_area.name.startswith(
+                f"{area.name}/"
+            ):
+                explained += other_area.lost
     return replace(area, entries_after=area.entries_after + explained)
 
 
 def is_same_event(one: Break, other: Break) -> bool:
-    """Whether both may be one event: they are of one kind, and their periods overlap."""
+    """Whether two breaks may be the same event: they have the same kind, and their periods overlap."""
     if one.kind != other.kind:
         return False
     if plain_key(one.backup) == plain_key(other.backup):
         return True
-    times = [_slot_of(key) for key in (one.previous, one.backup, other.previous, other.backup)]
-    start, end, other_start, other_end = times
+    start = _slot_of(one.previous)
+    end = _slot_of(one.backup)
+    other_start = _slot_of(other.previous)
+    other_end = _slot_of(other.backup)
     if start is None or end is None or other_end is None:
         return False
     if other_start is None:

@@ -1,9 +1,10 @@
-"""What holds retention back, and who ended that: with the person and the reason.
+"""Holds, which keep retention from deleting backups, and their releases, with the user and the reason.
 
-A hold ends when its mark is deleted, so that the right to write alone ends none. The statement `accepted` or
-`unpinned` is the trace of that deletion, and tells `copy` to repeat it in a second target.
+A hold is released by deleting its pin or mark, so write permission alone cannot release one. An `accepted` or
+`unpinned` attestation records that deletion, and makes `copy` repeat it in a secondary target.
 
-Decides whether a store's lifecycle rule deletes a pinned backup.
+A store's lifecycle rules do not know about holds. `rule_deletes_before` and `can_exempt_pin` decide whether
+such a rule endangers a pinned backup.
 """
 
 from __future__ import annotations
@@ -21,19 +22,19 @@ from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG, ExpiryRule, Spare
 from bao_backup.core.text import time_in_words
 from bao_backup.core.values import Moment, Value
 
-#: The kind in the name of a pin. A pin is plain JSON, and no attestation.
+#: The kind in a pin's key. A pin is plain JSON, not an attestation.
 PINNED = "pinned"
 #: The kinds of marks on a backup that does not continue those before it.
 MARKS = frozenset[str]({AttestationKind.SHRUNK, AttestationKind.FORKED})
-#: The kind of a release -> the kinds of the marks that it ends.
+#: Maps the kind of a release to the kinds of marks that it clears.
 RELEASES: dict[str, frozenset[str]] = {
     AttestationKind.ACCEPTED: MARKS,
     AttestationKind.UNPINNED: frozenset({PINNED}),
 }
-#: A release outlives its backup so long: for the next copy, and for a yearly report.
+#: How long a release outlives its backup: for the next copy, and for a yearly report.
 RELEASE_LASTS = timedelta(days=400)
 
-#: How a rule can spare pinned backups.
+#: How to exempt pinned backups from a lifecycle rule.
 SPARE_PINS = (
     f'on S3 and Azure, set the tag {EXPIRY_TAG}: "{EXPIRES}" in the target\'s tags, and use the rule of '
     "bao-backup policy lifecycle; on Google Cloud, pin without --until; or download the backup"
@@ -41,7 +42,7 @@ SPARE_PINS = (
 
 
 class Pin(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """The content of a pin. Its end is in its name."""
+    """The content of a pin. Its expiry is in its key."""
 
     pinned: int = 1
     key: str = ""
@@ -51,11 +52,11 @@ class Pin(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class EndedMark(Value, frozen=True, kw_only=True):
-    """A pin or a mark that somebody deleted. The digest tells it from a later one of the same name."""
+    """A deleted pin or mark. The digest distinguishes it from a later one with the same key."""
 
     key: str
     sha256: str
-    #: What it said, for people.
+    #: A human-readable summary of the pin or mark.
     said: str
     #: As in the mark, so that another target recognises its own mark of the same event. Empty for a pin.
     previous: str = ""
@@ -81,7 +82,7 @@ class HoldKind(StrEnum):
     #: It holds all backups of the cluster.
     FORKED = "forked"
     DAMAGED = "damaged"
-    #: An object beside it is of a kind that this version does not know.
+    #: It has a companion object of a kind unknown to this version.
     UNKNOWN = "unknown"
     #: No policy applies to its class.
     CLASS = "class"
@@ -93,49 +94,55 @@ class Hold(Value, frozen=True, kw_only=True, omit_defaults=False):
     kind: HoldKind
     backup: str
     time: Moment | None = None
-    #: The end of a pin.
+    #: The expiry of a pin.
     until: datetime | None = None
-    #: Who pinned it, by their own account.
+    #: Who pinned it (self-reported).
     by: str = ""
     reason: str = ""
 
     @property
     def words(self) -> str:
-        """Until when, who, since when and why."""
-        end = "forever" if self.until == FOREVER else self.until and f"until {time_in_words(self.until)}"
-        return _sentence(end or "", self.by, self.time, self.reason)
+        """The hold's expiry, author, time and reason, as text."""
+        if self.until is None:
+            expiry = ""
+        elif self.until == FOREVER:
+            expiry = "forever"
+        else:
+            expiry = f"until {time_in_words(self.until)}"
+        return _sentence(expiry, self.by, self.time, self.reason)
 
 
 class Release(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """That a person accepted or unpinned a backup."""
+    """A record that a user accepted or unpinned a backup."""
 
     kind: AttestationKind
     backup: str
     time: Moment
     by: str
     reason: str
-    #: What the deleted marks said.
+    #: Summaries of the deleted marks.
     ended: tuple[str, ...]
     #: The id of the trusted key that signed it. Empty: none did, or none was given.
     signed_by: str = ""
 
     @property
     def words(self) -> str:
-        """Who, when, why, and what it ended."""
+        """The release's author, time and reason, and the marks that it cleared, as text."""
         signed = f"; signed by {self.signed_by}" if self.signed_by else ""
         return f"{_sentence('', self.by, self.time, self.reason)} (was {'; '.join(self.ended)}){signed}"
 
 
 def marked_backups(backups: Iterable[StoredBackup], now: datetime) -> list[StoredBackup]:
-    """The backups whose marks are in force. The future never counts."""
+    """Return the backups with a mark in force. Backups dated in the future are ignored."""
     return [backup for backup in backups if backup.marked and backup.taken <= now]
 
 
 def is_held_by(marked: StoredBackup, backup: StoredBackup) -> bool:
-    """Whether the marks of one backup keep another one, or that backup itself.
+    """Whether the marks on `marked` protect `backup`, which may be the marked backup itself.
 
-    After a fork, nobody knows which side the later backups are of. After a loss, only earlier backups have
-    the data. A retried slot may be later than its name, so the time of the mark counts, too.
+    A fork holds all backups, since it is unknown which side the later ones belong to. A loss holds the
+    earlier ones, which alone have the data. A retried backup may be newer than its slot, so the mark's time
+    counts, too.
     """
     if marked.forked or age_order(backup) <= age_order(marked):
         return True
@@ -143,21 +150,24 @@ def is_held_by(marked: StoredBackup, backup: StoredBackup) -> bool:
 
 
 def describe_mark(marked: StoredBackup) -> str:
-    """What a listing tells of a marked backup: its name, and "has shrunk" or "has forked"."""
+    """Describe a marked backup from the listing alone: "NAME has shrunk" or "NAME has forked"."""
     return f"{marked.key.rpartition('/')[2]} has {'forked' if marked.forked else 'shrunk'}"
 
 
 def _sentence(first: str, by: str, time: datetime | None, reason: str) -> str:
-    head = ", ".join(filter(None, (first, by and f"by {by}", f"at {time_in_words(time)}" if time else "")))
+    """Format "PREFIX, by USER, at TIME: REASON", omitting the empty parts."""
+    author = f"by {by}" if by else ""
+    when = f"at {time_in_words(time)}" if time else ""
+    head = ", ".join(filter(None, (first, author, when)))
     return ": ".join(filter(None, (head, reason)))
 
 
 def expires(rule: ExpiryRule, backup: StoredBackup, until: datetime) -> bool:
-    """Whether the rule would delete the backup before `until`, if nothing exempts it."""
-    in_time = (until - backup.modified) / timedelta(days=1) > rule.days
-    return not rule.archive and backup.key.startswith(rule.prefix) and in_time
+    """Whether the lifecycle rule would delete the backup before `until`, if nothing exempts it."""
+    expires_earlier = (until - backup.modified) / timedelta(days=1) > rule.days
+    return not rule.archive and backup.key.startswith(rule.prefix) and expires_earlier
 
 
 def spares(rule: ExpiryRule, until: datetime) -> bool:
-    """Whether `pin` can exempt a backup from the rule until then."""
+    """Whether `pin` can exempt a backup from the lifecycle rule until the given time."""
     return rule.spares is SparedPins.ALL or (rule.spares is SparedPins.ENDLESS and until == FOREVER)

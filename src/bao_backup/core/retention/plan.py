@@ -8,30 +8,27 @@ The rules, in this order, separately for each class of backups (ordinary and `pr
    - within every limit that is set (`max_count` and `max_age` act together), or
    - the newest of its hour, day, week, month or year, for the newest `keep_...` of these that have
      a backup. Keep rules add to what the limits keep, and take nothing away.
-3. Another one (unproven, or doubtful) is dropped only by `max_age`, never under 24 hours old (by its slot and
-   by when it was stored), and never while fewer than `min_keep` good ones exist. It also stays if a keep rule
-   wants a backup of its hour, day, ..., and there is no good one: receipts get lost, or are not copied.
-4. One that is dated in the future is kept and not counted: a clock that was wrong once must not
-   push out the backups of today. The same goes for a doubt that says to keep it, and for a damaged one:
-   anyone who may write to the bucket may say that a backup is damaged, and must not make retention drop it.
-5. One that somebody pinned stays until its pin ends, and one that is locked until its lock ends. So does one
-   with an object of an unknown kind beside it: a later version may hold backups in a new way.
-6. While a backup is marked because it holds far less than the one before it, no older one is dropped. While
-   one is marked as a fork, none is.
-7. One that came unsigned from a fallback target counts for itself alone: the good ones may push it out, but
-   it pushes out none, not even another one of its kind.
-8. A class that the policy does not name is neither counted nor dropped; none can name `pre-restore`.
+3. Any other backup (unproven or doubtful) is dropped only by `max_age`, never under 24 hours old (by its slot
+   and by its modification time), and never while fewer than `min_keep` good ones exist. It also stays if a
+   keep rule needs a backup of its hour, day, ..., and there is no good one: receipts get lost, or are not
+   copied.
+4. A backup dated in the future is kept and not counted: a clock that was wrong once must not displace current
+   backups. The same goes for a doubt with `keep`, and for a damaged backup: anyone with write access to the
+   bucket can mark a backup as damaged, and that must not make retention drop it.
+5. A pinned or locked backup stays until its pin or lock expires. A backup with a companion object of an
+   unknown kind stays, too: a later version may have new kinds of holds.
+6. While a backup is marked `shrunk`, no older one is dropped. While one is marked `forked`, none is.
+7. A relayed backup, which came unsigned from a fallback target, counts only for itself: good backups may
+   displace it, but it displaces none, not even another relayed one.
+8. A class that the policy does not name is neither counted nor dropped. No policy can name `pre-restore`.
 
-Hours, days, ISO weeks, months and years are those of the policy's time zone. A name that is not ours is never
-here.
+Hours, days, ISO weeks, months and years are those of the policy's time zone. Foreign objects never get here.
 
-Names and times alone justify no deletion: `Plan.evidence` names the backups whose receipts have to be read
-first. What they show comes back as `doubts`, and the plan is made again (`flows.retention.plan`).
+Names and times alone justify no deletion: `Plan.evidence` lists the backups whose receipts must be read
+first. `flows.retention.plan` reads them, and plans again with the resulting `doubts`.
 
-Decides whether a backup run leaves its deletions to a later run.
-
-Before any deletion, the receipts of the kept backups are read. With hundreds of them, that is too much for a
-single deletion. Waiting only keeps more, so it may rest on names alone.
+Reading hundreds of receipts costs too much for a single deletion, so `count_deferred_deletions` lets a backup
+run leave its deletions to a later run. Deferring only keeps more, so it may rely on names alone.
 """
 
 from __future__ import annotations
@@ -59,7 +56,7 @@ YOUNGEST_UNPROVEN = timedelta(hours=24)
 ALWAYS_READ = 200
 #: Beyond that, one deletion is worth this many receipts.
 READS_PER_DELETION = 50
-#: Fewer backups wait than were taken in this time. With a run a day, none does.
+#: Fewer deletions are deferred than backups were taken in this period. With one run a day, none is.
 LONGEST_WAIT = timedelta(days=1)
 
 
@@ -68,7 +65,7 @@ class RetentionDecision(Value, frozen=True, kw_only=True):
 
     backup: StoredBackup
     keep: bool
-    #: The reason for people, e.g. "weekly for 2026-W47".
+    #: The human-readable reason, e.g. "weekly for 2026-W47".
     why: str
     #: Whether the backup has a receipt and counts as good.
     counted: bool = False
@@ -101,7 +98,9 @@ class Plan(Value, frozen=True, kw_only=True):
         if not self.dropped:
             return ()
         return tuple(
-            each.backup.key for each in self.decisions if each.counted and (each.justifies or not each.keep)
+            decision.backup.key
+            for decision in self.decisions
+            if decision.counted and (decision.justifies or not decision.keep)
         )
 
 
@@ -114,9 +113,9 @@ def plan_retention(
     now: datetime,
     doubts: Mapping[str, Doubt] = _NO_DOUBTS,
 ) -> Plan:
-    """Decide about each backup. The order of `backups` does not matter. Nothing is deleted here.
+    """Decide whether to keep each backup. The order of `backups` does not matter. Nothing is deleted here.
 
-    `doubts` has the doubts about backups with a receipt, by key.
+    `doubts` maps the keys of backups with a receipt to the reason why they do not count.
     """
     if now.tzinfo is None:
         raise InternalError("plan retention", "the time has no time zone")
@@ -124,10 +123,11 @@ def plan_retention(
     classes = classes_of(policy)
     decisions: list[RetentionDecision] = []
     for kind in sorted({backup.kind for backup in ordered}):
-        of_kind = [backup for backup in ordered if backup.kind == kind]
-        decisions += _plan_class(of_kind, classes.get(kind), now, doubts)
-    decisions = [_unless_locked(_unless_pinned(each, now), policy.locked_for, now) for each in decisions]
-    decisions = [_unless_unknown(each) for each in decisions]
+        class_backups = [backup for backup in ordered if backup.kind == kind]
+        decisions += _plan_class(class_backups, classes.get(kind), now, doubts)
+    decisions = [_unless_pinned(decision, now) for decision in decisions]
+    decisions = [_unless_locked(decision, policy.locked_for, now) for decision in decisions]
+    decisions = [_unless_unknown(decision) for decision in decisions]
     if marked := marked_backups(ordered, now):
         decisions = [_unless_held(marked, decision) for decision in decisions]
     decisions.sort(key=lambda decision: age_order(decision.backup), reverse=True)
@@ -135,7 +135,7 @@ def plan_retention(
 
 
 def sparing(plan: Plan, key: str) -> Plan:
-    """The plan without the deletion of the backup that a run has just made or copied.
+    """Return the plan, changed to keep the backup `key` that this run has just created or copied.
 
     Within one second, backups are ordered by the store's times, and those may be wrong.
     """
@@ -149,19 +149,19 @@ def sparing(plan: Plan, key: str) -> Plan:
 
 
 def depends_on_time(plan: Plan, policy: RetentionPolicy) -> bool:
-    """Whether a wrong clock may have caused a deletion: by a limit of age, or by the end of a pin.
+    """Whether a wrong clock may have caused a deletion, through an age limit or a pin's expiry.
 
-    An object lock is none of these: the store itself enforces it.
+    Object locks do not matter here: the store itself enforces them.
     """
-    aged = {
-        kind for kind, each in classes_of(policy).items() if each is not None and each.max_age is not None
+    age_limited_kinds = {
+        kind for kind, rules in classes_of(policy).items() if rules is not None and rules.max_age is not None
     }
     dropped = [decision.backup for decision in plan.dropped]
-    return any(backup.kind in aged or backup.pinned_until is not None for backup in dropped)
+    return any(backup.kind in age_limited_kinds or backup.pinned_until is not None for backup in dropped)
 
 
 def classes_of(policy: RetentionPolicy) -> dict[str, ClassPolicy | None]:
-    """The rules of each class of backups that a policy can name."""
+    """Map each backup class that a policy can name to its rules."""
     return {"": policy, PRE_UPGRADE_KIND: policy.pre_upgrade}
 
 
@@ -169,8 +169,8 @@ def _unless_pinned(decision: RetentionDecision, now: datetime) -> RetentionDecis
     until = decision.backup.pinned_until
     if decision.keep or until is None or until <= now:
         return decision
-    when = "" if until == FOREVER else f" until {until:%Y-%m-%d %H:%M:%S} UTC"
-    return _keep(decision.backup, f"pinned{when}, then: {decision.why}")
+    expiry = "" if until == FOREVER else f" until {until:%Y-%m-%d %H:%M:%S} UTC"
+    return _keep(decision.backup, f"pinned{expiry}, then: {decision.why}")
 
 
 def _unless_unknown(decision: RetentionDecision) -> RetentionDecision:
@@ -181,8 +181,10 @@ def _unless_unknown(decision: RetentionDecision) -> RetentionDecision:
 
 
 def _unless_held(marked: Sequence[StoredBackup], decision: RetentionDecision) -> RetentionDecision:
-    """Keep a marked backup, and those that may hold what it lacks."""
-    holder = None if decision.keep else next((m for m in marked if is_held_by(m, decision.backup)), None)
+    """Keep a marked backup, and the backups that may still have its missing data."""
+    if decision.keep:
+        return decision
+    holder = next((backup for backup in marked if is_held_by(backup, decision.backup)), None)
     if holder is None:
         return decision
     return _keep(decision.backup, f"{describe_mark(holder)} (bao-backup accept), then: {decision.why}")
@@ -191,9 +193,9 @@ def _unless_held(marked: Sequence[StoredBackup], decision: RetentionDecision) ->
 def _unless_locked(
     decision: RetentionDecision, locked_for: timedelta | None, now: datetime
 ) -> RetentionDecision:
-    """Keep a backup until its lock ends: the store refuses to delete it, or only hides it.
+    """Keep a backup until its lock expires: the store would refuse to delete it, or only hide it.
 
-    The lock begins with the upload, and the object's time is never earlier.
+    The lock starts with the upload, and the object's modification time is never earlier.
     """
     until = None if locked_for is None else decision.backup.modified + locked_for
     if decision.keep or until is None or until <= now:
@@ -207,42 +209,45 @@ def _plan_class(
     now: datetime,
     doubts: Mapping[str, Doubt],
 ) -> list[RetentionDecision]:
+    """Apply the limits and keep rules to the backups of one class, which are newest first."""
     if policy is None:
         return [_keep(backup, _without_rule(backup)) for backup in backups]
     if not policy.has_limit and not policy.keep_rules:
         return [_keep(backup, "the policy has no rule") for backup in backups]
-    sound = [b for b in backups if b.good and b.taken <= now and b.key not in doubts]
-    good = [backup for backup in sound if not backup.relayed]
-    counted = {backup.key for backup in sound}
+    countable = [
+        backup for backup in backups if backup.good and backup.taken <= now and backup.key not in doubts
+    ]
+    good = [backup for backup in countable if not backup.relayed]
+    countable_keys = {backup.key for backup in countable}
     rule_reasons = _reasons_of_rules(good, policy)
     decisions = [
         _decide_good(backup, rank, rule_reasons[backup.key], policy, now) for rank, backup in enumerate(good)
     ]
-    decisions += [_decide_relayed(backup, good, policy, now) for backup in sound if backup.relayed]
-    others = [
+    decisions += [_decide_relayed(backup, good, policy, now) for backup in countable if backup.relayed]
+    uncounted = [
         _decide_other(backup, doubts.get(backup.key), policy, now, len(good))
         for backup in backups
-        if backup.key not in counted
+        if backup.key not in countable_keys
     ]
-    # After the good ones, so that another one only stands in where there is none.
-    too_old = [each.backup for each in others if not each.keep and not each.backup.lost]
-    stand_ins = _reasons_of_rules([*good, *too_old], policy)
-    for each in others:
-        reasons = ", ".join(stand_ins.get(each.backup.key, ()))
-        decisions.append(_keep(each.backup, f"{reasons}, though {each.why}") if reasons else each)
+    # The good backups go first, so that an uncounted one fills only a bucket that has no good one.
+    too_old = [decision.backup for decision in uncounted if not decision.keep and not decision.backup.lost]
+    substitute_reasons = _reasons_of_rules([*good, *too_old], policy)
+    for decision in uncounted:
+        reasons = ", ".join(substitute_reasons.get(decision.backup.key, ()))
+        decisions.append(_keep(decision.backup, f"{reasons}, though {decision.why}") if reasons else decision)
     return decisions
 
 
 def _reasons_of_rules(backups: Sequence[StoredBackup], policy: ClassPolicy) -> dict[str, list[str]]:
-    """For each key, the reasons of the keep rules. The first backup of each hour, day, ... counts."""
+    """Map each key to the keep rules that select it. The first backup listed in each hour, day, ... wins."""
     rule_reasons: dict[str, list[str]] = {backup.key: [] for backup in backups}
     zone = _zone(policy.time_zone)
-    for name, count, bucket_of in policy.keep_rules:
-        first_of: dict[str, str] = {}
+    for name, count, bucket_name in policy.keep_rules:
+        first_in_bucket: dict[str, str] = {}
         for backup in backups:
-            first_of.setdefault(bucket_of(backup.taken.astimezone(zone)), backup.key)
-        for bucket in sorted(first_of, reverse=True)[:count]:
-            rule_reasons[first_of[bucket]].append(f"{name} for {bucket}")
+            first_in_bucket.setdefault(bucket_name(backup.taken.astimezone(zone)), backup.key)
+        for bucket in sorted(first_in_bucket, reverse=True)[:count]:
+            rule_reasons[first_in_bucket[bucket]].append(f"{name} for {bucket}")
     return rule_reasons
 
 
@@ -257,9 +262,10 @@ def _zone(name: str) -> tzinfo:
 def _decide_good(
     backup: StoredBackup, rank: int, rule_reasons: Sequence[str], policy: ClassPolicy, now: datetime
 ) -> RetentionDecision:
-    within, beyond = _limits(backup, rank, policy, now)
+    """Decide whether to keep a good backup. `rank` is the number of newer good backups."""
+    within, exceeded = _limits(backup, rank, policy, now)
     reasons = ["newest good backup"] if rank == 0 else []
-    if policy.has_limit and not beyond:
+    if policy.has_limit and not exceeded:
         reasons += within
     reasons += rule_reasons
     if not reasons and rank < policy.min_keep:
@@ -268,16 +274,16 @@ def _decide_good(
         justifies = bool(rule_reasons) or rank < max(policy.max_count, policy.min_keep, 1)
         why = ", ".join(reasons)
         return RetentionDecision(backup=backup, keep=True, why=why, counted=True, justifies=justifies)
-    why = ", ".join(beyond) or "no rule keeps it"
+    why = ", ".join(exceeded) or "no rule keeps it"
     return RetentionDecision(backup=backup, keep=False, why=why, counted=True)
 
 
 def _decide_relayed(
     backup: StoredBackup, good: Sequence[StoredBackup], policy: ClassPolicy, now: datetime
 ) -> RetentionDecision:
-    """Decide as if this backup were the only one beside the good ones, which are newest first."""
+    """Decide on a relayed backup as if only it and the good backups (newest first) existed."""
     newer = [other for other in good if age_order(other) > age_order(backup)]
-    # Older ones cannot take its place in any rule.
+    # Older backups cannot displace it in any rule.
     reasons = _reasons_of_rules([*newer, backup], policy)[backup.key]
     decision = _decide_good(backup, len(newer), reasons, policy, now)
     return replace(decision, why=f"{decision.why} (from a fallback target, unsigned)", justifies=False)
@@ -286,42 +292,43 @@ def _decide_relayed(
 def _limits(
     backup: StoredBackup, rank: int, policy: ClassPolicy, now: datetime
 ) -> tuple[list[str], list[str]]:
-    """The limits that the backup is within, and those that it exceeds, in words."""
-    within, beyond = [], []
+    """Return descriptions of the limits that the backup is within, and of those that it exceeds."""
+    within = []
+    exceeded = []
     if policy.max_count > 0 and rank < policy.max_count:
         within.append(f"within the newest {policy.max_count}")
     elif policy.max_count > 0:
-        beyond.append(f"not among the newest {policy.max_count}")
+        exceeded.append(f"not among the newest {policy.max_count}")
     if policy.max_age is not None:
         age = format_duration(policy.max_age)
         if now - backup.taken <= policy.max_age:
             within.append(f"not older than {age}")
         else:
-            beyond.append(f"older than {age}")
-    return within, beyond
+            exceeded.append(f"older than {age}")
+    return within, exceeded
 
 
 def _decide_other(
     backup: StoredBackup, doubt: Doubt | None, policy: ClassPolicy, now: datetime, good: int
 ) -> RetentionDecision:
-    """Decide about a backup that does not count. `good` is the number of good ones."""
+    """Decide whether to keep a backup that does not count as good."""
     if backup.damaged:
         doubt = Doubt(why="damaged: verify it again, or delete it by hand", keep=True)
     if backup.taken > now or (doubt is not None and doubt.keep):
         return _keep(backup, doubt.why if doubt is not None else "dated in the future")
-    what = doubt.why if doubt is not None else _state(backup)
+    state = doubt.why if doubt is not None else _state(backup)
     age = now - max(backup.taken, backup.modified)
     if policy.max_age is None:
-        return _keep(backup, f"{what}, and only maxAge drops these")
+        return _keep(backup, f"{state}, and only maxAge drops these")
     if age <= YOUNGEST_UNPROVEN:
-        return _keep(backup, f"{what}, and younger than 24h")
+        return _keep(backup, f"{state}, and younger than 24h")
     if age <= policy.max_age:
-        return _keep(backup, f"{what}, and not older than {format_duration(policy.max_age)}")
+        return _keep(backup, f"{state}, and not older than {format_duration(policy.max_age)}")
     needed = max(policy.min_keep, 1)
     if good < needed:
-        return _keep(backup, f"{what}, and fewer than {needed} good ones (minKeep)")
+        return _keep(backup, f"{state}, and fewer than {needed} good ones (minKeep)")
     return RetentionDecision(
-        backup=backup, keep=False, why=f"{what}, and older than {format_duration(policy.max_age)}"
+        backup=backup, keep=False, why=f"{state}, and older than {format_duration(policy.max_age)}"
     )
 
 
@@ -332,8 +339,8 @@ def _state(backup: StoredBackup) -> str:
 
 
 def _without_rule(backup: StoredBackup) -> str:
-    way_out = "; only discard deletes it" if backup.kind in KINDS_BY_NAME else ""
-    return f"the policy has no rule for the {backup.kind} class{way_out}"
+    hint = "; only discard deletes it" if backup.kind in KINDS_BY_NAME else ""
+    return f"the policy has no rule for the {backup.kind} class{hint}"
 
 
 def _keep(backup: StoredBackup, why: str) -> RetentionDecision:
@@ -341,18 +348,23 @@ def _keep(backup: StoredBackup, why: str) -> RetentionDecision:
 
 
 def count_waiting(backups: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime) -> int:
-    """The number of backups whose deletion can wait. 0: the policy must be applied now.
+    """Return how many deletions can be left to a later run. 0 means that the policy must be applied now.
 
-    A backup beyond `max_age` never waits: somebody may have promised that such data is gone.
+    A backup older than `max_age` is never deferred: somebody may have promised that such data is gone.
     """
     if len(backups) <= ALWAYS_READ:
         return 0
-    plan, classes = plan_retention(backups, policy, now), classes_of(policy)
+    plan = plan_retention(backups, policy, now)
+    classes = classes_of(policy)
     dropped = [decision.backup for decision in plan.dropped]
-    ages = {kind: each.max_age for kind, each in classes.items() if each and each.max_age is not None}
-    if any(backup.kind in ages and now - backup.taken > ages[backup.kind] for backup in dropped):
+    max_ages = {kind: rules.max_age for kind, rules in classes.items() if rules and rules.max_age is not None}
+    if any(backup.kind in max_ages and now - backup.taken > max_ages[backup.kind] for backup in dropped):
         return 0
-    reads = sum(decision.justifies for decision in plan.kept)
-    recent = sum(decision.counted and now - decision.backup.taken < LONGEST_WAIT for decision in plan.kept)
-    waits = reads > ALWAYS_READ and len(dropped) < min(reads // READS_PER_DELETION, recent)
-    return len(dropped) if waits else 0
+    receipt_reads = sum(decision.justifies for decision in plan.kept)
+    recent_count = sum(
+        decision.counted and now - decision.backup.taken < LONGEST_WAIT for decision in plan.kept
+    )
+    can_defer = receipt_reads > ALWAYS_READ and len(dropped) < min(
+        receipt_reads // READS_PER_DELETION, recent_count
+    )
+    return len(dropped) if can_defer else 0

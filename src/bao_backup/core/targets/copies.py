@@ -1,6 +1,6 @@
-"""Decides which backups a target should get copies of. `copy` makes them, and `health` expects them.
+"""Decides which backups a target should get copies of. `copy` creates them, and `health` expects them.
 
-Says where copies differ from what the recipients of their target promise.
+The `describe_*` functions warn about copies whose encryption does not match their target's recipients.
 """
 
 from __future__ import annotations
@@ -26,42 +26,43 @@ from bao_backup.core.retention.plan import plan_retention
 from bao_backup.core.retention.policy import RetentionPolicy
 from bao_backup.core.text import count_in_words
 
-#: An RSA key has hundreds of characters, and a result has room for few warnings. An age key fits.
+#: An RSA key has hundreds of characters, and a result has little room for warnings. An age key fits.
 _MAX_SHOWN = 62
 
 
 def missing_copies(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> tuple[StoredBackup, ...]:
-    """The good backups that have no good copy, the newest first."""
-    there = {plain_key(copy.key) for copy in copies if copy.proven}
-    return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in there)
+    """Return the good backups that have no good copy, newest first."""
+    copied_keys = {plain_key(copy.key) for copy in copies if copy.proven}
+    return tuple(backup for backup in backups if backup.good and plain_key(backup.key) not in copied_keys)
 
 
 def to_decrypt(
     missing: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, repairs_primary: bool
 ) -> frozenset[str]:
-    """The keys of the encrypted backups that a target without recipients must get as plain ones.
+    """Return the keys of the encrypted backups that must be decrypted for a target without recipients.
 
-    Those are the ones that it has plain and broken: an encrypted copy beside them would repair nothing. A
-    primary target gets all back as it made them, so that its next backup is no end of encryption.
+    These are the backups whose plaintext copy in the target is broken: an encrypted copy next to it would
+    repair nothing. A primary target gets all its backups back in their original form, so that its next backup
+    does not look as if encryption had stopped.
     """
-    there = {copy.key for copy in copies}
+    copy_keys = {copy.key for copy in copies}
 
     def was_plain(backup: StoredBackup) -> bool:
-        of_fallback = backup.taken_by_fallback or backup.relayed
-        return plain_key(backup.key) in there or (
-            repairs_primary and not of_fallback and backup.key not in there
-        )
+        if plain_key(backup.key) in copy_keys:
+            return True
+        is_from_fallback = backup.taken_by_fallback or backup.relayed
+        return repairs_primary and not is_from_fallback and backup.key not in copy_keys
 
     return frozenset(backup.key for backup in missing if is_encrypted(backup.key) and was_plain(backup))
 
 
 def among_plain(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """The backups as they count in a target without recipients.
+    """Flag a fallback's encrypted backups as `relayed`, as they count in a target without recipients.
 
-    What a fallback encrypted is `relayed` there even if it is signed: it says nothing about that target's
-    encryption, and a backup that needs a private key justifies no deletion of one that does not.
+    This applies even to signed ones. They say nothing about that target's encryption, and a backup that needs
+    a private key must not justify deleting one that does not.
     """
     return tuple(
         replace(backup, relayed=True) if backup.taken_by_fallback and is_encrypted(backup.key) else backup
@@ -70,7 +71,10 @@ def among_plain(backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
 
 
 def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredBackup, ...]:
-    """The backups as they count in another target. `signed`: each one needs a trusted signature."""
+    """Flag the backups that a fallback took as `relayed`, as they count in another target.
+
+    Nothing is flagged with `signed`, which means that every backup needs a trusted signature.
+    """
     return tuple(
         replace(backup, relayed=True) if backup.taken_by_fallback and not signed else backup
         for backup in backups
@@ -80,22 +84,22 @@ def as_copies(backups: Iterable[StoredBackup], *, signed: bool) -> tuple[StoredB
 def offered_by_fallback(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup], *, signed: bool
 ) -> tuple[StoredBackup, ...]:
-    """What another target, which holds `copies`, takes from a fallback: only what that took itself.
+    """Return the backups that a target holding `copies` accepts from a fallback target.
 
-    Whoever writes to the fallback can claim that of any name. So a backup of a class that retention never
-    deletes stays there, and an unsigned one replaces nothing that came from elsewhere. Of the statements,
-    only signatures and pins go along, and no hold in the fallback brings a backup back that the other
-    target has pruned.
+    Only backups that the fallback took itself qualify, but anyone who can write to it can claim that for any
+    key. So a backup of a class that retention never deletes is not copied, and an unsigned one never replaces
+    a copy from elsewhere. Of the attestations, only signatures and pins are copied, and a hold in the
+    fallback never brings back a backup that the other target has pruned.
     """
-    taken = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
-    own = (
+    protected_keys = set() if signed else {plain_key(copy.key) for copy in copies if not copy.relayed}
+    offered = (
         _as_offered(backup)
         for backup in backups
         if backup.taken_by_fallback
         and backup.kind not in KINDS_BY_NAME
-        and plain_key(backup.key) not in taken
+        and plain_key(backup.key) not in protected_keys
     )
-    return as_copies(own, signed=signed)
+    return as_copies(offered, signed=signed)
 
 
 def wanted_copies(
@@ -105,63 +109,67 @@ def wanted_copies(
     policy: RetentionPolicy | None,
     now: datetime,
 ) -> tuple[StoredBackup, ...]:
-    """The selected backups that the policy would keep, and the marked ones since the oldest copy.
+    """Return the selected backups that the policy would keep, plus marked ones newer than the oldest copy.
 
-    A later backup may have caught up with a fork's index, so only the marked one shows it. All are newest
-    first.
+    A later backup may have caught up with a fork's index, so only the marked one shows the fork. All
+    sequences are newest first.
     """
     wanted = selection.of(backups)
     if policy is not None:
         wanted = kept_there(wanted, copies, policy, now)
     if not wanted or not copies:
         return wanted
-    keys = {backup.key for backup in wanted}
-    oldest, newest = copies[-1].taken, wanted[0].taken
+    wanted_keys = {backup.key for backup in wanted}
+    oldest_copy_time = copies[-1].taken
+    newest_wanted_time = wanted[0].taken
     return tuple(
         backup
         for backup in backups
-        if backup.key in keys or (backup.marked and oldest < backup.taken < newest)
+        if backup.key in wanted_keys
+        or (backup.marked and oldest_copy_time < backup.taken < newest_wanted_time)
     )
 
 
 def kept_there(
     wanted: Sequence[StoredBackup], copies: Sequence[StoredBackup], policy: RetentionPolicy, now: datetime
 ) -> tuple[StoredBackup, ...]:
-    """The backups without those that the second target's policy would delete at once."""
-    late = missing_copies(wanted, copies)
-    keys = {backup.key for backup in late}
-    replaced = set(map(plain_key, keys))
+    """Filter out the backups whose copies the destination's policy would delete immediately."""
+    missing = missing_copies(wanted, copies)
+    missing_keys = {backup.key for backup in missing}
+    replaced = set(map(plain_key, missing_keys))
     # A lock would only delay the deletion of a copy that nobody wants.
-    rules = replace(policy, locked_for=None)
-    planned = plan_retention(
-        [*late, *(copy for copy in copies if plain_key(copy.key) not in replaced)], rules, now
-    )
-    dropped = keys & {decision.backup.key for decision in planned.dropped}
+    unlocked_policy = replace(policy, locked_for=None)
+    existing = [copy for copy in copies if plain_key(copy.key) not in replaced]
+    plan = plan_retention([*missing, *existing], unlocked_policy, now)
+    dropped = missing_keys & {decision.backup.key for decision in plan.dropped}
     return tuple(backup for backup in wanted if backup.key not in dropped)
 
 
 def _as_offered(backup: StoredBackup) -> StoredBackup:
+    """Return the backup without its holds, and with only the attestations of its signature and pins."""
     names = named_statements(backup.attestations, {AttestationKind.TAKEN, PINNED})
-    statements = tuple(attestation_key(*name) for name in names)
-    return replace(backup, attestations=statements, unknown=(), pinned_until=None, shrunk=False, forked=False)
+    attestations = tuple(attestation_key(*name) for name in names)
+    return replace(
+        backup, attestations=attestations, unknown=(), pinned_until=None, shrunk=False, forked=False
+    )
 
 
 def describe_other_recipients(
     wanted: Sequence[str], copies: Mapping[str, Collection[str]], location: str
 ) -> Iterator[str]:
-    """Warnings about encrypted copies that a recipient of their target cannot open.
+    """Yield warnings about encrypted copies that a recipient of their target cannot decrypt.
 
     Args:
         wanted: the recipients of the target.
         copies: each copy's key -> the recipients in its receipt; none if they are not known.
-        location: of the target, for people.
+        location: the target's location, for the message.
     """
-    lacking: dict[tuple[str, ...], list[str]] = {}
+    recipients_by_unreadable_keys: dict[tuple[str, ...], list[str]] = {}
     for recipient in wanted:
         if keys := tuple(key for key, actual in copies.items() if actual and recipient not in actual):
-            lacking.setdefault(keys, []).append(recipient)
+            recipients_by_unreadable_keys.setdefault(keys, []).append(recipient)
     total = count_in_words(len(copies), "encrypted backup")
-    for keys, recipients in lacking.items():
+    for keys, recipients in recipients_by_unreadable_keys.items():
         yield (
             f"{_name(recipients)} cannot decrypt {len(keys)} of {total} in {location}, such as {max(keys)}:"
             " encrypted backups are copied without re-encryption. Keep the earlier identities;"
@@ -177,15 +185,15 @@ def describe_other_recipients(
 def describe_plain_copies(
     copied: Collection[str], backups: Sequence[StoredBackup], copies: Sequence[StoredBackup], location: str
 ) -> Iterator[str]:
-    """A warning if older plain backups were copied as they are, although the newest backup is encrypted.
+    """Yield a warning if older backups were copied in plaintext although the newest one is encrypted.
 
     `backups` are the originals, and `copies` what the target held before. Both are newest first.
     """
-    plain = sum(not is_encrypted(key) for key in copied)
+    count = sum(not is_encrypted(key) for key in copied)
     newest = max((*newest_good(backups), *newest_good(copies)), key=age_order, default=None)
-    if plain and newest is not None and is_encrypted(newest.key):
+    if count and newest is not None and is_encrypted(newest.key):
         yield (
-            f"{count_in_words(plain, 'older backup')} went to {location} in plaintext, although the newest"
+            f"{count_in_words(count, 'older backup')} went to {location} in plaintext, although the newest"
             " one is encrypted: that target has no recipients. Set recipients to encrypt such copies"
         )
 
@@ -193,8 +201,12 @@ def describe_plain_copies(
 def describe_encrypted_copies(
     copied: Collection[str], backups: Sequence[StoredBackup], location: str
 ) -> Iterator[str]:
-    """A warning if a fallback's encrypted backups went to a target without recipients."""
-    keys = [b.key for b in backups if b.taken_by_fallback and b.key in copied and is_encrypted(b.key)]
+    """Yield a warning if a fallback's encrypted backups were copied to a target without recipients."""
+    keys = [
+        backup.key
+        for backup in backups
+        if backup.taken_by_fallback and backup.key in copied and is_encrypted(backup.key)
+    ]
     if keys:
         yield (
             f"{location} has no recipients, but has {count_in_words(len(keys), 'encrypted backup')} from a"
@@ -203,6 +215,7 @@ def describe_encrypted_copies(
 
 
 def _name(recipients: Sequence[str]) -> str:
+    """Format the first recipient, abbreviated if it is long, and the number of others."""
     first = recipients[0]
     shown = first if len(first) <= _MAX_SHOWN else f"{first.partition(' ')[0]} ...{first[-24:]}"
     more = len(recipients) - 1

@@ -1,6 +1,7 @@
-"""Notices that a target which held backups has lost them all, as when its disk is not mounted.
+"""Detects that a target has lost all its backups, as when its disk is not mounted.
 
-A run reports what it found. What was there before is in a manager's status, or in a cron job's ledger.
+A run reports the target's current holdings. The previous ones are in a manager's status, or in a cron job's
+ledger.
 """
 
 from __future__ import annotations
@@ -15,18 +16,18 @@ from bao_backup.core.catalog.backups import StoredBackup
 from bao_backup.core.text import time_in_words
 from bao_backup.core.values import Moment, Value
 
-#: Nobody can tell a deliberate deletion from an accident, so a loss is forgotten after this time.
+#: A deliberate deletion looks the same as an accident, so a loss is forgotten after this time.
 LOSS_COUNTS_FOR = timedelta(days=7)
 
 
 class Holdings(Value, frozen=True, kw_only=True):
-    """The cluster's backups in the target of a backup or a copy."""
+    """A summary of the cluster's backups in the target of a backup or copy run."""
 
     #: A checksum of the store and the folder. It changes when the target moves.
     folder: str
-    #: Whether there was none before this run.
+    #: Whether the target had no backup before this run.
     was_empty: bool = False
-    #: When the first and the last one were stored. None: there is none.
+    #: When the oldest and the newest backup were stored. None if there is no backup.
     oldest: Moment | None = None
     newest: Moment | None = None
 
@@ -43,9 +44,9 @@ class KnownHoldings(Value, frozen=True, kw_only=True):
     lost_at: Moment | None = None
 
     def describe_loss(self, unnamed: str = "the primary target") -> str:
-        """The loss, for people."""
-        where = f"the target {self.target}" if self.target else unnamed
-        return f"{where} held backups up to {time_in_words(self.newest)}, and all of them are gone"
+        """Describe the loss. `default_name` is used for a target without a name."""
+        target_name = f"the target {self.target}" if self.target else unnamed
+        return f"{target_name} held backups up to {time_in_words(self.newest)}, and all of them are gone"
 
 
 def is_primary_emptied(known: Sequence[KnownHoldings]) -> bool:
@@ -56,36 +57,39 @@ def is_primary_emptied(known: Sequence[KnownHoldings]) -> bool:
 def holdings_of(
     location: str, prefix: str, backups: Sequence[StoredBackup], *, was_empty: bool, by_slot: bool = False
 ) -> Holdings:
-    """The holdings of a listing.
+    """Summarize a target's listing as the time range of its backups.
 
-    A copy counts from when it was stored: a run refills an empty target, but only with what the source still
-    has. In the primary target a backup counts `by_slot`, so that a refill by hand brings the history back.
+    A copy is dated by when it was stored: a run refills an empty target, but only with what the source still
+    has. The primary target uses `by_slot`, so that a manual refill brings the original range back.
     """
-    stored = [backup.modified for backup in backups]
+    stored_times = [backup.modified for backup in backups]
     slots = [backup.taken + timedelta(seconds=1) for backup in backups] if by_slot else []  # rounded up
     return Holdings(
         folder=f"{crc32(f'{location}/{prefix}'.encode(errors='replace')):08x}",
         was_empty=was_empty,
-        oldest=min((*stored, *slots), default=None),
-        newest=max(stored, default=None),
+        oldest=min((*stored_times, *slots), default=None),
+        newest=max(stored_times, default=None),
     )
 
 
 def follow_holdings(
     known: Sequence[KnownHoldings], target: str, seen: Holdings | None, now: datetime, *, after_failure: bool
 ) -> tuple[KnownHoldings, ...]:
-    """What is remembered after a run has `seen` the target.
+    """Return the saved holdings, updated with what a run observed in `target`. A loss sets `lost_at`.
 
-    `after_failure`: the run before it failed. Then a person may have made a new folder, and a backup by hand.
+    `after_failure` means that the previous run failed. A user may then have recreated the folder and taken a
+    manual backup, so the target is no longer empty.
     """
     if seen is None:
         return tuple(known)
-    before = next((old for old in known if (old.target, old.folder) == (target, seen.folder)), None)
-    after = KnownHoldings(target=target, folder=seen.folder, newest=seen.newest) if seen.newest else None
-    if before is not None and (seen.was_empty or seen.oldest is None or seen.oldest > before.newest):
-        if before.lost_at is None and (seen.was_empty or after_failure):
-            after = replace(before, lost_at=now.replace(microsecond=0))
-        elif before.lost_at is not None and abs(now - before.lost_at) < LOSS_COUNTS_FOR:
-            after = before
-    others = [old for old in known if old.target != target]
-    return tuple(sorted([*others, after] if after else others, key=lambda entry: entry.target))
+    previous = next((old for old in known if (old.target, old.folder) == (target, seen.folder)), None)
+    updated = KnownHoldings(target=target, folder=seen.folder, newest=seen.newest) if seen.newest else None
+    if previous is not None and (seen.was_empty or seen.oldest is None or seen.oldest > previous.newest):
+        if previous.lost_at is None and (seen.was_empty or after_failure):
+            updated = replace(previous, lost_at=now.replace(microsecond=0))
+        elif previous.lost_at is not None and abs(now - previous.lost_at) < LOSS_COUNTS_FOR:
+            updated = previous
+    entries = [entry for entry in known if entry.target != target]
+    if updated:
+        entries.append(updated)
+    return tuple(sorted(entries, key=lambda entry: entry.target))

@@ -1,1 +1,4 @@
-"""The levels of verification, and which backups a scrub reads next."""
+"""The levels of verification, and the choice of the backups that a scrub verifies next.
+
+Nothing here reads a backup: `flows.verify` does. Start with `scrub`.
+"""

@@ -1,4 +1,4 @@
-"""The words for how far a backup has been checked. JSON has older names for some of them."""
+"""The names of the levels to which a backup can be checked. JSON has older names for some of them."""
 
 from __future__ import annotations
 

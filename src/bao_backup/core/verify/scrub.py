@@ -1,4 +1,4 @@
-"""Decides which stored backups to read again: those longest unread first, within a budget of bytes."""
+"""Decides which backups a scrub verifies: the least recently verified first, within a byte budget."""
 
 from __future__ import annotations
 
@@ -11,14 +11,14 @@ from bao_backup.core.catalog.listing import age_order
 from bao_backup.core.values import Value
 
 DEFAULT_EVERY_DAYS = 30
-#: The reason of a scrub that an objective required to read, and that found no backup to read.
+#: The reason reported when an objective requires a verification, but the scrub finds no backup to read.
 NOTHING_READ = "NothingToRead"
-#: A backup is read so long before its time is over: one scrub a day keeps the promise.
+#: A backup is due this long before its interval ends, so that a daily scrub meets the interval.
 _EARLY = timedelta(days=1)
 
 
 class ScrubPolicy(Value, frozen=True, kw_only=True):
-    """How often to read each backup, and how much at once."""
+    """How often to verify each backup, and how many bytes one scrub may read."""
 
     every_days: int = DEFAULT_EVERY_DAYS
     #: In bytes; 0: no limit.
@@ -33,9 +33,10 @@ class ReadingGoal(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     time_zone: str = "UTC"
 
     def needs_reading(self, last: datetime | None, now: datetime, after_next: datetime | None) -> bool:
-        """Whether this scrub must read a backup, so that the goal holds even if the next one fails.
+        """Whether this scrub must verify a backup, so that the objective holds even if the next one fails.
 
-        `last` is the last reading, `after_next` the second scrub from now. None: there is none, or unknown.
+        `last` is the time of the last verification, and `after_next` that of the second scrub from now. Each
+        is None if there is none, or if it is unknown.
         """
         if last is None or after_next is None:
             return True
@@ -43,33 +44,35 @@ class ReadingGoal(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
 
 class ScrubPlan(Value, frozen=True, kw_only=True):
-    """The backups to read now."""
+    """The backups that a scrub verifies, and those that it skips."""
 
-    #: To be read now, those longest unread first, and damaged ones last.
+    #: The backups to verify now: the least recently verified first, and damaged ones last.
     chosen: tuple[StoredBackup, ...]
     #: Due, too, but beyond the budget.
     postponed: tuple[StoredBackup, ...] = ()
-    #: How many of the postponed ones were not read for longer than the policy allows, without damaged ones.
+    #: How many postponed backups, not counting damaged ones, are past the policy's interval.
     overdue: int = 0
     #: Due, but in an archive tier.
     archived: tuple[StoredBackup, ...] = ()
     #: In bytes; 0: no limit.
     max_bytes: int = 0
-    #: When any of the backups was last read.
+    #: When any of the backups was last verified.
     last_verified: datetime | None = None
-    #: Whether an objective requires a reading.
+    #: Whether an objective requires a verification.
     at_least_one: bool = False
     #: How many backups the cluster has in this target.
     stored: int = 0
 
 
 def fits(backup: StoredBackup, spent: int, max_bytes: int) -> bool:
-    """Whether the backup is within the budget, after so many bytes. The first one always is."""
-    return not (spent and max_bytes and spent + backup.size > max_bytes)
+    """Whether the backup fits into the remaining byte budget. The first backup always does."""
+    if not spent or not max_bytes:
+        return True
+    return spent + backup.size <= max_bytes
 
 
 def last_read(backup: StoredBackup, now: datetime) -> datetime:
-    """When the stored bytes were last known to be right: at a reading, or at the upload."""
+    """Return when the backup was last verified, or else when it was uploaded."""
     return max((time for time in backup.verified if time <= now), default=backup.modified)
 
 
@@ -81,36 +84,47 @@ def plan_scrub(
     *,
     at_least_one: bool = False,
 ) -> ScrubPlan:
-    """Choose the backups to read. Backups without a receipt are left to `verify`.
+    """Choose the backups to verify. Backups without a receipt are left to `verify`.
 
-    Lost backups are always among them: reading them fails, and so somebody hears of it. The first other one
-    is read even if it is larger than the budget: otherwise nobody would ever read it. Damaged ones are due at
-    each scrub, so they get only what the others leave of the budget.
+    Lost backups are always chosen: reading them fails, which reports the loss. The first other backup is read
+    even if it exceeds the budget, since it would otherwise never be read. Damaged backups are due at every
+    scrub, so they get only the budget that the others leave.
 
-    `known` has the times of last readings that were checked, by key; they replace those of the listing.
-    With `at_least_one`, a good backup is read even if none is due: the newest unread one, if there is one.
+    `confirmed_times` maps keys to verification times from validated attestations, which override those in the
+    listing. With `at_least_one`, a good backup is read even if none is due: the newest unverified one, if
+    any.
     """
     backups = tuple(backups)
-    read = {backup.key: known.get(backup.key, last_read(backup, now)) for backup in backups}
-    every = timedelta(days=policy.every_days)
-    due = [b for b in backups if b.lost or b.damaged or (b.proven and now - read[b.key] >= every - _EARLY)]
+    verified_at = {backup.key: known.get(backup.key, last_read(backup, now)) for backup in backups}
+    interval = timedelta(days=policy.every_days)
+    due = [
+        backup
+        for backup in backups
+        if backup.lost
+        or backup.damaged
+        or (backup.proven and now - verified_at[backup.key] >= interval - _EARLY)
+    ]
     readable = [backup for backup in backups if backup.good and not backup.archived]
     if at_least_one and readable and not any(backup.good and not backup.archived for backup in due):
-        unread = [backup for backup in readable if not backup.verified]
-        due.append(max(unread, key=age_order) if unread else min(readable, key=lambda b: read[b.key]))
-    due.sort(key=lambda backup: (not backup.lost, backup.damaged, read[backup.key], backup.key))
+        unverified = [backup for backup in readable if not backup.verified]
+        if unverified:
+            due.append(max(unverified, key=age_order))
+        else:
+            due.append(min(readable, key=lambda backup: verified_at[backup.key]))
+    due.sort(key=lambda backup: (not backup.lost, backup.damaged, verified_at[backup.key], backup.key))
     archived = tuple(backup for backup in due if backup.archived)
     due = [backup for backup in due if not backup.archived]
-    count, size = 0, 0
+    chosen_count = 0
+    chosen_bytes = 0
     for backup in due:
-        if not fits(backup, size, policy.max_bytes):
+        if not fits(backup, chosen_bytes, policy.max_bytes):
             break
-        size += backup.size
-        count += 1
-    postponed = tuple(due[count:])
-    overdue = sum(now - read[backup.key] > every for backup in postponed if not backup.damaged)
+        chosen_bytes += backup.size
+        chosen_count += 1
+    postponed = tuple(due[chosen_count:])
+    overdue = sum(now - verified_at[backup.key] > interval for backup in postponed if not backup.damaged)
     return ScrubPlan(
-        chosen=tuple(due[:count]),
+        chosen=tuple(due[:chosen_count]),
         postponed=postponed,
         overdue=overdue,
         archived=archived,
