@@ -1,4 +1,4 @@
-"""Writes evidence into the history before it is deleted, and gives it back as if it were still stored."""
+"""Saves receipts and attestations in the history before their deletion, and reads them back."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.storage.read import DECODING, Readable, read_small
 from bao_backup.ports import Store
 
-#: The statements that the history keeps, with their largest size. Only `taken` holds a receipt.
+#: The kinds of attestations that the history keeps, with their size limits. Only `taken` holds a receipt.
 _KEPT: dict[str, int] = dict.fromkeys(
     (
         AttestationKind.VERIFIED,
@@ -47,17 +47,21 @@ _KEPT[AttestationKind.TAKEN] = MAXIMUM_ATTESTATION_SIZE
 def read_entry(
     store: Readable, backup: StoredBackup, receipt: bytes | None = None
 ) -> tuple[Entry, list[StorageError]]:
-    """The evidence beside a backup, and the errors of what cannot be read. `receipt`: it was read already."""
-    wanted = {
+    """Read a backup's receipt and attestations into a history entry. Also returns the read errors.
+
+    Pass `receipt` if it has been read already.
+    """
+    size_limits = {
         attestation_key(*name): _KEPT[name.what] for name in named_statements(backup.attestations, _KEPT)
     }
     bodies = {} if receipt is None else {receipt_key(backup.key): receipt}
     if receipt is None and (backup.proven or backup.damaged or backup.lost):
-        wanted[receipt_key(backup.key)] = MAXIMUM_RECEIPT_SIZE
+        size_limits[receipt_key(backup.key)] = MAXIMUM_RECEIPT_SIZE
     errors = []
-    for key, longest in wanted.items():
+    for key, max_bytes in size_limits.items():
         try:
-            if len(body := read_small(store, key, longest)) <= longest:
+            body = read_small(store, key, max_bytes)
+            if len(body) <= max_bytes:
                 bodies[key] = body
         except ObjectNotFoundError:
             continue
@@ -73,7 +77,7 @@ def read_entry(
 
 
 def _texts(backup: str, bodies: Mapping[str, bytes]) -> dict[str, str]:
-    """The objects of an entry. One that is not UTF-8 is no evidence, and stays invalid."""
+    """Decode the bodies for an entry, by key suffix. A body that is not UTF-8 is invalid, and stays so."""
     return {key.removeprefix(backup): body.decode(errors="replace") for key, body in sorted(bodies.items())}
 
 
@@ -85,7 +89,7 @@ def write_entries(store: Store, entries: Iterable[Entry], now: datetime, days: i
 
 
 def keep_statement(store: Store, backup: Stored, key: str, now: datetime) -> None:
-    """Copy a statement that is about to be deleted, while its backup stays. Raises StorageError."""
+    """Save an attestation that is about to be deleted while its backup stays. Raises StorageError."""
     objects = _texts(backup.key, {key: read_small(store, key, MAXIMUM_ATTESTATION_SIZE)})
     entry = Entry(key=backup.key, size=backup.size, modified=backup.modified, deleted=False, objects=objects)
     write_entries(store, [entry], now, EVIDENCE_DAYS)
@@ -99,24 +103,24 @@ def read_record(store: Readable, name: HistoryName) -> Record:
 
 
 class EntryObjects:
-    """The objects of an entry as a `Readable`, so that the same code judges stored and deleted backups."""
+    """A `Readable` view of a history entry, so that the same code evaluates stored and deleted backups."""
 
     location = ""
 
     def __init__(self, entry: Entry) -> None:
         self._entry = entry
-        self._bodies = {entry.key + ending: text.encode() for ending, text in entry.objects.items()}
+        self._bodies = {entry.key + suffix: text.encode() for suffix, text in entry.objects.items()}
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:  # noqa: ARG002 - it never changes
-        """As of a Store."""
+        """See `Store.get`."""
         return iter([self._body(key)])
 
     def head(self, key: str) -> Stored:
-        """As of a Store."""
+        """See `Store.head`."""
         return Stored(key=key, size=len(self._body(key)), modified=self._entry.modified)
 
     def list(self, prefix: str) -> Iterator[Stored]:
-        """As of a Store. The backup itself is listed, though it cannot be read."""
+        """See `Store.list`. The snapshot itself is listed, though it cannot be read."""
         entry = self._entry
         if entry.key.startswith(f"{prefix}/"):
             if not entry.lost:

@@ -1,4 +1,4 @@
-"""Finds out whether the keys that last opened a backup also open others. After a rekey they do not."""
+"""Determines whether the keys that last opened a backup also open others. After a rekey they do not."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from bao_backup.flows.storage.read import DECODING, Readable, read_small
 def find_last_opening(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey] = ()
 ) -> OpenedBackup | None:
-    """The newest result of `prove` beside these backups. None if there is none, or if it is archived.
+    """Return the newest result of `prove` on these backups. None if there is none, or if it is archived.
 
     With `trusted` keys, only signed results count.
     """
@@ -39,9 +39,9 @@ def find_last_opening(
 def read_opening(
     store: Readable, name: AttestationName, trusted: Sequence[PublicKey]
 ) -> Statement[OpenedBackup]:
-    """The result of `prove` for a backup, including the unsigned form of earlier versions.
+    """Read the `opened` attestation of a backup, or the unsigned record of earlier versions.
 
-    Raises what `read_statement` raises.
+    Raises the same errors as `read_attestation`.
     """
     try:
         return read_statement(store, name, OpenedBackup, trusted)
@@ -55,8 +55,13 @@ def read_opening(
 
 
 def judge_keys(last: OpenedBackup | None, key_generation: str) -> KeysProof | None:
-    """Whether the keys of the last opening open a backup of this key generation. None: unknown."""
+    """Decide whether the keys of the last `prove` open a backup of this key generation. None if unknown."""
     if last is None or not key_generation:
         return None
-    state = KeysState.COVERED if last.key_generation == key_generation else KeysState.REKEYED
-    return KeysProof(state=state if last.succeeded else KeysState.UNREADABLE, time=last.time, key=last.key)
+    if not last.succeeded:
+        state = KeysState.UNREADABLE
+    elif last.key_generation == key_generation:
+        state = KeysState.COVERED
+    else:
+        state = KeysState.REKEYED
+    return KeysProof(state=state, time=last.time, key=last.key)

@@ -1,4 +1,4 @@
-"""Finds when a stored backup last passed a check, whoever ran it: a manager, cron or a person."""
+"""Finds when a stored backup last passed a check, whoever ran it: a manager, cron or a user."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from bao_backup.core.errors.verification import VerificationError
 from bao_backup.flows.attestations.statements import read_statement
 from bao_backup.flows.storage.read import Readable
 
-#: At most so many statements are read, the newest first.
+#: At most this many attestations are read, newest first.
 _TRIED = 5
 T = TypeVar("T")
 
 
 class PassedDrill(NamedTuple):
-    """When a drill passed, and how far it came."""
+    """When a drill passed, and the level that it reached."""
 
     time: datetime
     level: str
@@ -31,7 +31,7 @@ class PassedDrill(NamedTuple):
 def last_verification(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> datetime | None:
-    """The time of the newest `verified` that counts. None if none is known."""
+    """Return the time of the newest valid `verified` attestation. None if none is found."""
     names = _newest(backups, AttestationKind.VERIFIED, now)
     return _first(
         names, lambda name: name.moment if read_statement(store, name, ReadBackup, trusted) else None
@@ -41,7 +41,7 @@ def last_verification(
 def last_drill(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> PassedDrill | None:
-    """The newest drill that passed, and counts. None if none is known."""
+    """Return the newest passed drill that has a valid attestation. None if none is found."""
 
     def read(name: AttestationName) -> PassedDrill | None:
         drill = read_statement(store, name, DrilledBackup, trusted).predicate
@@ -56,12 +56,13 @@ def _newest(backups: Iterable[StoredBackup], kind: AttestationKind, now: datetim
 
 
 def _first(names: Iterable[AttestationName], read: Callable[[AttestationName], T | None]) -> T | None:
+    """Return the first result of `read` that is not None, skipping invalid and unreadable attestations."""
     for name in names:
         try:
             with suppress(VerificationError):
-                if (found := read(name)) is not None:
-                    return found
+                if (result := read(name)) is not None:
+                    return result
         except StorageError as error:
             if error.transient:
-                break  # not knowing ends no finding
+                break  # safe: an unknown result resolves no finding
     return None

@@ -1,8 +1,8 @@
 """Signs receipts, and checks whether a trusted key signed one.
 
-The signed statement is stored beside the backup and contains the whole receipt. So write access to the
-bucket is not enough to add a backup that counts, or to change a receipt. The statement also contains the
-digest of the previous receipt, so that a missing or repeated one is noticed.
+The signed `taken` attestation is stored next to the backup and contains the whole receipt. So write access to
+the bucket is not enough to add a backup that counts, or to change a receipt. The attestation also contains
+the digest of the previous receipt, so that a missing or repeated one is detected.
 """
 
 from __future__ import annotations
@@ -25,39 +25,43 @@ from bao_backup.ports import Store
 def sign_receipt(
     store: Store, receipt: Receipt, backups: Iterable[StoredBackup], signing_key: SigningKey
 ) -> None:
-    """Store the signed statement of a receipt, before the receipt itself makes the backup count.
+    """Store the signed attestation of a receipt. Call this before the receipt makes the backup count.
 
-    `backups` are those that are there, newest first. Raises StorageError.
+    `backups` are the existing backups, newest first. Raises StorageError.
     """
     signed = SignedReceipt(receipt=receipt, previous=_previous(store, receipt.key, backups))
     attest(store, AttestationKind.TAKEN, receipt.key, receipt.sha256, signed, signing_key)
 
 
 def signer_of(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
-    """The id of the trusted key that signed this receipt. Raises as `_signed`."""
+    """Verify that a trusted key signed this receipt, and return the key's id.
+
+    Raises UntrustedBackupError if none did, and StorageError if the store does not respond.
+    """
     return _signed(store, receipt, trusted).signed_by[0]
 
 
 def describe_previous(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> str:
-    """The backup before a signed one, and whether its receipt is still the same.
+    """Name the predecessor of a signed backup, noting if its receipt was deleted or changed since.
 
-    If retention did not delete a backup that is gone, somebody else did. Raises as `_signed`.
+    If it is gone and retention did not delete it, somebody else did. Raises like `verify_receipt_signature`.
     """
     signed = _signed(store, receipt, trusted).predicate
     previous = signed.previous
-    if previous is None or signed.receipt != receipt.as_written():  # the chain is of the original's target
+    # The chain belongs to the original's target, so it says nothing about an encrypted copy.
+    if previous is None or signed.receipt != receipt.as_written():
         return ""
     key = moved_to(folder_of(receipt.key), previous.key)
     try:
         body = read_small(store, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
     except ObjectNotFoundError:
         return f"{key}, deleted since"
-    same = sha256(body).hexdigest() == previous.sha256
-    return key if same else f"{key}, and its receipt was changed since"
+    is_unchanged = sha256(body).hexdigest() == previous.sha256
+    return key if is_unchanged else f"{key}, and its receipt was changed since"
 
 
 def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> Statement[SignedReceipt]:
-    """The signed statement about this receipt.
+    """Read the trusted `taken` attestation of this receipt, and check that the two match.
 
     Raises UntrustedBackupError if there is none, StorageError if the store does not respond.
     """
@@ -66,20 +70,21 @@ def _signed(store: Readable, receipt: Receipt, trusted: Sequence[PublicKey]) -> 
         raise UntrustedBackupError(doing, "its receipt was written by verify, not by a run")
     name = AttestationName(receipt.key, AttestationKind.TAKEN, receipt.finished.replace(microsecond=0))
     try:
-        statement = read_statement(store, name, SignedReceipt, trusted)
+        attestation = read_statement(store, name, SignedReceipt, trusted)
     except ObjectNotFoundError:
         raise UntrustedBackupError(doing, "the backup is not signed") from None
     except VerificationError as error:
         raise UntrustedBackupError(doing, error.why) from error
-    # A copy that encrypts has its original's signature. The reader compares what it decrypts with that.
-    signed, written = statement.predicate.receipt, receipt.as_written()
-    if signed not in (written, written.before_encryption()) or statement.sha256 != signed.sha256:
+    # An encrypted copy carries its original's signature, which the reader checks the plaintext against.
+    signed = attestation.predicate.receipt
+    written = receipt.as_written()
+    if signed not in (written, written.before_encryption()) or attestation.sha256 != signed.sha256:
         raise UntrustedBackupError(doing, "the receipt is not the one that was signed")
-    return statement
+    return attestation
 
 
 def _previous(store: Store, key: str, backups: Iterable[StoredBackup]) -> PreviousReceipt | None:
-    """The newest other receipt. None if there is none, or if it cannot be read."""
+    """Return the key and receipt digest of the newest other good backup. None if absent or unreadable."""
     newest = next((backup.key for backup in backups if backup.good and backup.key != key), None)
     if newest is None:
         return None

@@ -1,4 +1,4 @@
-"""Writes and reads attestations: small objects beside a backup, each created once and never changed."""
+"""Writes and reads attestations: small objects next to a backup, each created once and never changed."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ P = TypeVar("P", bound=Predicate)
 
 
 class Statement(NamedTuple, Generic[P]):
-    """A statement that was read, and who signed it."""
+    """A validated attestation with its decoded predicate, and the keys that signed it."""
 
     #: The SHA-256 of the backup that it is about.
     sha256: str
     predicate: P
     #: The ids of the trusted keys that signed it. Empty without trusted keys.
     signed_by: tuple[str, ...]
-    #: Whether it is about an encrypted object, and not about the plain original of one.
+    #: Whether its subject is an encrypted object, rather than that object's plaintext original.
     of_encrypted: bool = False
 
 
@@ -51,17 +51,17 @@ def attest(
     predicate: Predicate,
     signing_key: SigningKey | None = None,
 ) -> str:
-    """Write a statement about a backup beside it, and return the key of the new object.
+    """Write an attestation next to a backup, and return the key of the new object.
 
     Args:
         store: where the backup is.
         kind: what happened to the backup.
         key: the backup's key.
         sha256: the SHA-256 of the backup, as lower-case hex.
-        predicate: what the statement says, from `core.attestations.predicates`.
-        signing_key: signs the statement, where signing is configured (`wiring.signing_key_of`).
+        predicate: the attestation's content, from `core.attestations.predicates`.
+        signing_key: signs the attestation, if signing is configured.
 
-    Raises ObjectExistsError where another statement of this kind and second exists, and StorageError.
+    Raises ObjectExistsError if a different attestation has the same kind and second, and StorageError.
     """
     if predicate.time is None:
         raise InternalError(f"record that {key} was {kind}", "the statement has no time")
@@ -84,18 +84,18 @@ def record_reading(
     *,
     decrypted: bool = False,
 ) -> None:
-    """Write that every byte of the object was read, and is right. Raises StorageError."""
-    read = ReadBackup(time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}")
-    with suppress(ObjectExistsError):  # it was read twice within a second
-        attest(store, AttestationKind.VERIFIED, stored.key, sha256, read, signing_key)
+    """Write a `verified` attestation: every byte was read back, and is correct. Raises StorageError."""
+    predicate = ReadBackup(time=now, size=stored.size, decrypted=decrypted, tool=f"bao-backup {__version__}")
+    with suppress(ObjectExistsError):  # verified twice within one second
+        attest(store, AttestationKind.VERIFIED, stored.key, sha256, predicate, signing_key)
 
 
 def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Receipt, time: datetime) -> None:
-    """Write that a fallback target took the backup: `fallback` there, `relayed` elsewhere.
+    """Attest that a fallback target took the backup: `fallback` in that target, `relayed` in others.
 
     Raises StorageError.
     """
-    with suppress(ObjectExistsError):  # it counts by its name
+    with suppress(ObjectExistsError):  # only its key matters
         attest(
             store,
             kind,
@@ -108,7 +108,7 @@ def record_fallback(store: Store, kind: AttestationKind, key: str, receipt: Rece
 def read_statement(
     store: Readable, name: AttestationName, type_: type[P], trusted: Sequence[PublicKey] = ()
 ) -> Statement[P]:
-    """Read one statement, and check that it matches its name.
+    """Read an attestation, and check that its content matches its key.
 
     With `trusted` keys, one of them must have signed it, and must have been valid at that time.
 

@@ -1,4 +1,4 @@
-"""Backs up one cluster once, from the login to retention.
+"""Takes one backup of one cluster, from the login to the receipt.
 
-Never makes a backup visible that was not verified. Start with `run`.
+It never makes an unverified snapshot visible. Start with `run`. Pruning is in `flows.retention`.
 """

@@ -1,4 +1,4 @@
-"""Backs up one cluster once: find the leader, log in, stream, prove, store, check, receipt, retention.
+"""Takes one backup: finds the leader, logs in, streams and verifies the snapshot, and writes the receipt.
 
 A backup becomes visible after all checksums in the snapshot were verified, and counts as soon as its receipt
 is written.
@@ -45,7 +45,7 @@ from bao_backup.flows.transfer.writer import SnapshotWriter
 from bao_backup.ports import Bao, Detail, Store
 from bao_backup.ports.bao import CheckedSnapshot
 
-#: Seconds to wait after a refusal by a quota, if the server names no time.
+#: Seconds to wait after a quota rejects a request, if the server sends no Retry-After.
 THROTTLED_PAUSE = 15.0
 
 
@@ -63,7 +63,7 @@ class CompletedBackup(Value, frozen=True, kw_only=True):
 
     receipt: Receipt
     attempts: int
-    #: Whether another start of this run had made it already.
+    #: Whether another instance of this run had already stored it.
     found: bool = False
     warnings: tuple[str, ...] = ()
     #: The objects of the folder after the receipt was written. None: the store did not list them.
@@ -71,14 +71,14 @@ class CompletedBackup(Value, frozen=True, kw_only=True):
 
 
 class BackupFlow:
-    """One backup. `take` returns it, or raises a BaoBackupError.
+    """Takes one backup: `take` returns it, or raises a BaoBackupError.
 
     With `log_in`, the login belongs to the caller: the function logs in if necessary, and this flow does not
     revoke the login. With `find_leader`, the caller waits for the leader, too. `watch` compares the backup
     with those before it.
     """
 
-    def __init__(  # noqa: PLR0913 - all but one are named
+    def __init__(  # noqa: PLR0913 - all but one are keyword-only
         self,
         settings: RunSettings,
         *,
@@ -91,7 +91,7 @@ class BackupFlow:
         find_leader: Callable[[], Leader] | None = None,
         watch: InventoryWatch | None = None,
     ) -> None:
-        # The target alone decides on encryption, whoever made the key.
+        # Only the target decides on encryption, whatever suffix the given key has.
         settings = replace(settings, key=stored_key(settings.key, encrypted=bool(settings.target.recipients)))
         self._settings = settings
         self._bao = bao
@@ -120,18 +120,22 @@ class BackupFlow:
             if receipt is None:
                 self._sweep()
                 self._own.try_receipt()
-        found = receipt is not None
+        already_existed = receipt is not None
         if receipt is None:
-            receipt, found = self._take()
-        if found:
+            receipt, already_existed = self._take()
+        if already_existed:
             self._context.reporter.report(f"{receipt.key} already exists and has a receipt")
         listed = confirm_listed(self._store, self._settings.prefix, receipt.key, self._context.cancellation)
         return CompletedBackup(
-            receipt=receipt, attempts=self.attempts, found=found, warnings=self.warnings, listed=listed
+            receipt=receipt,
+            attempts=self.attempts,
+            found=already_existed,
+            warnings=self.warnings,
+            listed=listed,
         )
 
     def _take(self) -> tuple[Receipt, bool]:
-        """Return the receipt, and whether another start of this run wrote it."""
+        """Take the backup, and return its receipt and whether another instance of this run wrote it."""
         started = self._context.clock.now()
         leader: Leader | None = None
         try:
@@ -140,10 +144,10 @@ class BackupFlow:
                     leader = self._find_leader()
                     return self._try_once(leader, started), False
                 except (ObjectExistsError, ObjectChangedError):
-                    found = self._own.find()
-                    if found is None:
+                    existing = self._own.find()
+                    if existing is None:
                         raise
-                    return found, True
+                    return existing, True
                 except StorageError as error:
                     if not error.restartable or self.attempts >= self._retry.attempts:
                         raise
@@ -159,12 +163,12 @@ class BackupFlow:
             self._revoke(leader)
 
     def _wait_for_retry(self, error: BaoBackupError) -> None:
-        """Report the failure, and pause. After a refusal by a quota, the server names the time."""
+        """Report the failure, and wait. After a rejection by a quota, the server sets the delay."""
         self._context.reporter.report(f"attempt {self.attempts} failed ({error.why}); retrying")
-        pause = self._retry.pause
+        delay = self._retry.pause
         if isinstance(error, ServerThrottledError):
-            pause = error.retry_after or THROTTLED_PAUSE
-        self._context.cancellation.wait(pause)
+            delay = error.retry_after or THROTTLED_PAUSE
+        self._context.cancellation.wait(delay)
 
     def _explain(self, error: SnapshotError | ArchiveError, leader: Leader | None) -> BaoBackupError:
         if leader is not None and isinstance(error, ArchiveTruncatedError):
@@ -188,11 +192,12 @@ class BackupFlow:
 
     def _wait_for_leader(self) -> Leader:
         """Wait for a leader, within the retry policy."""
-        # After the first attempt, the addresses are right.
+        # After the first attempt the addresses are known to be right, so keep waiting on refused connections.
         policy = replace(self._retry, refused_wait=inf) if self.attempts else self._retry
         return wait_for_leader(self._bao, self._context, policy)
 
     def _try_once(self, leader: Leader, started: datetime) -> Receipt:
+        """Make one attempt: stream the snapshot into the store, check the object, and write its receipt."""
         self._context.cancellation.raise_if_cancelled()
         self.attempts += 1
         stream = self._begin(leader)
@@ -226,16 +231,16 @@ class BackupFlow:
         )
 
     def _begin(self, leader: Leader) -> CheckedSnapshot:
-        """Log in if necessary, and begin the stream."""
-        fresh = not self._logged_in
-        if fresh:
+        """Log in if necessary, and request the snapshot. If an earlier token is rejected, log in again."""
+        is_fresh_login = not self._logged_in
+        if is_fresh_login:
             self._log_in(leader)
         self._context.cancellation.raise_if_cancelled()
         with self._context.cancellation.closing(self._bao.interrupt):
             try:
                 return self._bao.snapshot(leader)
             except (SnapshotDeniedError, UnknownTokenError):
-                if fresh:
+                if is_fresh_login:
                     raise
         self._context.reporter.report("the server no longer accepts the token; logging in again")
         self._log_in(leader)
@@ -254,7 +259,7 @@ class BackupFlow:
         self._logged_in = True
 
     def _proven(self, stream: CheckedSnapshot) -> Proven:
-        """Yield the stream's chunks, each checked by the archive reader. Returns the verified contents."""
+        """Yield the stream's chunks, each checked by the archive reader, then the verified contents."""
         with closing(BackgroundDigest()) as digest:
             reader = ArchiveReader(digest=digest)
             for chunk in stream:
@@ -271,7 +276,7 @@ class BackupFlow:
         yield contents
 
     def _refuse_to_overwrite(self) -> None:
-        """Raise an error if another start of this run has finished. Its backup is not replaced."""
+        """Raise ObjectExistsError if another instance of this run has finished: its backup is kept."""
         if self._own.find() is not None:
             raise ObjectExistsError(
                 f"complete {self._settings.key}",

@@ -1,7 +1,7 @@
 """Checks the backup that a run has uploaded, and writes its receipt.
 
-A run may be started twice, for example if Kubernetes starts a pod again. The first complete backup stays, and
-a receipt always belongs to the object beside it.
+A run may have two instances, for example if Kubernetes restarts a pod. The first complete backup stays, and a
+receipt always describes the object next to it.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.storage.read import compare, read_back, read_receipt, read_whole
 from bao_backup.ports import Store
 
-#: Attempts to replace a receipt that other starts of the run change at the same time.
+#: Attempts to replace a receipt that other instances of the run change concurrently.
 RECEIPT_ATTEMPTS = 5
 
 #: Attempts to find a new backup in a listing, and seconds between them: some stores list objects late.
@@ -73,19 +73,19 @@ class BackupObject:
         self._context = context
         self._signing_key = signing_key
         self._watch = watch
-        #: Whether `find` saw an unfit backup with a receipt under this key.
+        #: Whether `find_completed` saw an unusable backup with a receipt under this key.
         self._replaces = False
-        #: Warnings for people.
+        #: Warnings for the user.
         self.warnings: list[str] = []
 
     def find(self) -> Receipt | None:
-        """Return the receipt that another start of this run wrote, if its backup exists, too.
+        """Return the receipt that another instance of this run wrote, if its backup exists and is intact.
 
-        A receipt that is damaged, or does not fit the backup, will be replaced by this run.
+        A receipt that is damaged, or does not match the backup, will be replaced by this run.
         """
         try:
             receipt = read_receipt(self._store, self._settings.key)
-            body = self._store.head(self._settings.key)
+            head = self._store.head(self._settings.key)
         except ObjectNotFoundError:
             return None
         except ReceiptVersionError:
@@ -95,20 +95,20 @@ class BackupObject:
             self._replaces = True
             return None
         self._replaces = True
-        if body.size != receipt.size:
+        if head.size != receipt.size:
             self._context.reporter.report(
-                f"{body.key} has {body.size} bytes, its receipt says {receipt.size}: both will be replaced"
+                f"{head.key} has {head.size} bytes, its receipt says {receipt.size}: both will be replaced"
             )
             return None
         if receipt.nonce != self._settings.nonce:
             self._context.reporter.report(
-                f"{body.key} has a receipt from a different run: it will be replaced"
+                f"{head.key} has a receipt from a different run: it will be replaced"
             )
             return None
-        return receipt if self._is_whole(body, receipt) else None
+        return receipt if self._is_whole(head, receipt) else None
 
     def _is_whole(self, body: Stored, receipt: Receipt) -> bool:
-        """Verify the backup of the other start: somebody may have replaced it."""
+        """Read back the other instance's backup, which somebody may have replaced, and check its digest."""
         try:
             compare(receipt, read_back(self._store, body, self._context))
         except VerificationError as error:
@@ -117,14 +117,14 @@ class BackupObject:
         return True
 
     def try_receipt(self) -> None:
-        """Test whether a receipt can be written, if the folder is empty. See `first_run.try_receipt`."""
+        """If the folder is empty, test whether a receipt can be written. See `write_probe`."""
         name = parse_key(self._settings.key, self._settings.prefix)
-        number = int(name.id, 16) if name is not None else 0
-        if warning := try_receipt(self._store, self._settings.prefix, number, self._settings.earlier):
+        probe_number = int(name.id, 16) if name is not None else 0
+        if warning := try_receipt(self._store, self._settings.prefix, probe_number, self._settings.earlier):
             self.warnings.append(warning)
 
     def check(self, stored: Stored, sent: Fingerprint) -> Stored:
-        """Compare the stored object with the sent data, and return its present description.
+        """Compare the stored object with the uploaded data, and return its current metadata.
 
         The object is read back if `verify` requires that, and if its ETag has changed since the upload: some
         stores change it later.
@@ -151,12 +151,12 @@ class BackupObject:
 
     def _check_same_data(self, head: Stored, sent: Fingerprint, doing: str) -> None:
         """Read back an object whose ETag changed. Raises ObjectChangedError unless it has the sent data."""
-        same = False
+        has_same_data = False
         if head.size == sent.size:
             self._context.reporter.report("the object's ETag changed after the upload: reading it back")
             with suppress(VerificationError):
-                same = read_back(self._store, head, self._context) == sent
-        if not same:
+                has_same_data = read_back(self._store, head, self._context) == sent
+        if not has_same_data:
             raise ObjectChangedError(doing, "the object was replaced after the upload")
 
     def _delete_own_object(self, stored: Stored, why: str) -> None:
@@ -164,7 +164,7 @@ class BackupObject:
         try:
             self._store.delete_if_unchanged(stored)
         except ObjectChangedError:
-            return  # another start has replaced it
+            return  # another instance has replaced it
         except StorageError as error:
             self.warnings.append(f"{stored.key} {why} and could not be deleted: {error.why}")
 
@@ -178,10 +178,10 @@ class BackupObject:
         stream_started: datetime,
         leader_check: LeaderCheck,
     ) -> Receipt:
-        """Write the receipt of the backup. This is the last step. Both times are those of the run.
+        """Write the backup's receipt, which is the last step. `started` and `stream_started` are the run's.
 
-        Receipts are never deleted here, only created or replaced under a condition. So a receipt of another
-        start is never lost.
+        Receipts are never deleted here, only created or replaced conditionally, so another instance's receipt
+        is never lost.
         """
         while True:
             finished = self._context.clock.now()
@@ -215,9 +215,9 @@ class BackupObject:
                 if self._replaces:
                     self._verify_replacement(head, receipt)
                 return receipt
-            # Another start replaced the backup after this one checked it. That start may have ended since,
-            # and the receipt belongs to the replaced backup. So this start verifies the present object.
-            if receipt.encryption:  # without a key it cannot, and so it stores a new snapshot
+            # Another instance replaced the object after this one checked it, and may have exited since. The
+            # receipt now describes the old object, so verify the current one and write its receipt.
+            if receipt.encryption:  # that would need a private key, so retry with a new snapshot
                 replaced = StorageError(
                     f"verify {head.key}", "another instance of this run replaced the object"
                 )
@@ -226,10 +226,11 @@ class BackupObject:
             self._context.reporter.report(
                 f"{head.key} was replaced by another instance of this run: reading it"
             )
-            stored, contents = head, read_whole(self._store, head, self._context)
+            stored = head
+            contents = read_whole(self._store, head, self._context)
 
     def _compare_and_sign(self, receipt: Receipt) -> Receipt:
-        """Compare, name the previous backup, and sign. All three share a listing."""
+        """Check for losses and forks, set `previous`, and sign the receipt. All three share one listing."""
         backups = None
         if self._watch is not None:
             receipt = self._watch.compare(receipt)
@@ -237,14 +238,14 @@ class BackupObject:
         if backups is None and self._signing_key is not None:
             backups = catalogue(self._store.list(self._settings.prefix), self._settings.prefix)
         if backups is not None:
-            before = (each.key for each in good_backups(backups) if each.key != receipt.key)
-            receipt = replace(receipt, previous=next(before, ""))
+            other_keys = (backup.key for backup in good_backups(backups) if backup.key != receipt.key)
+            receipt = replace(receipt, previous=next(other_keys, ""))
             if self._signing_key is not None:
                 sign_receipt(self._store, receipt, backups, self._signing_key)
         return receipt
 
     def _verify_replacement(self, stored: Stored, receipt: Receipt) -> None:
-        """Read the new object, and record that: until then, damage found in the old one counts for it."""
+        """Verify the new object and attest that. Until then, the old one's `damaged` marks apply to it."""
         try:
             compare(receipt, read_back(self._store, stored, self._context))
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
@@ -268,7 +269,7 @@ class BackupObject:
             self.warnings.append(UNCONDITIONAL)
 
     def _may_have_receipt(self) -> bool:
-        """Whether there may be a receipt: of a lost answer, or of another start."""
+        """Whether a receipt may exist: from a write whose response was lost, or from another instance."""
         try:
             self._store.head(receipt_key(self._settings.key))
         except ObjectNotFoundError:
@@ -278,33 +279,34 @@ class BackupObject:
         return True
 
     def _put_receipt(self, receipt: Receipt, stored: Stored) -> None:
-        """Create the receipt, or replace one that does not belong to the present backup.
+        """Create the receipt, or replace one that does not describe the current object.
 
-        Raises ObjectExistsError if another start has written a valid receipt.
+        Raises ObjectExistsError if another instance of the run has written a valid receipt.
         """
-        where, body = receipt_key(receipt.key), encode_receipt(receipt)
-        doing = f"create {self._store.location}/{where}"
+        key = receipt_key(receipt.key)
+        body = encode_receipt(receipt)
+        doing = f"create {self._store.location}/{key}"
         for _ in range(RECEIPT_ATTEMPTS):
             with suppress(ObjectExistsError):
-                self._store.create(where, body)
+                self._store.create(key, body)
                 return
             with suppress(ObjectNotFoundError, ObjectChangedError):  # it has changed: read it again
-                there = self._store.head(where)
+                receipt_head = self._store.head(key)
                 existing = self._existing_receipt()
                 if existing == receipt:
-                    return  # it was written, but the answer was lost
+                    return  # it was written, but the response was lost
                 if existing is not None and _is_of_same_run(existing, receipt):
                     raise ObjectExistsError(doing, "another instance of this run finished first")
                 if not _same(stored, self._store.head(receipt.key)):
                     raise ObjectExistsError(
                         doing, "the existing receipt belongs to a backup that replaced this one"
                     )
-                self._store.replace(there, body)
+                self._store.replace(receipt_head, body)
                 return
         raise ObjectChangedError(doing, f"the receipt changed {RECEIPT_ATTEMPTS} times during the update")
 
     def _existing_receipt(self) -> Receipt | None:
-        """The existing receipt. None if it is invalid."""
+        """Read the existing receipt. Returns None if it is invalid."""
         try:
             return read_receipt(self._store, self._settings.key)
         except ReceiptVersionError:
@@ -314,19 +316,20 @@ class BackupObject:
 
 
 def _is_of_same_run(one: Receipt, other: Receipt) -> bool:
-    """Whether two starts of one run wrote these receipts, for the same data."""
+    """Whether two instances of one run wrote these receipts, for the same data."""
     return (one.nonce, one.size, one.sha256) == (other.nonce, other.size, other.sha256)
 
 
 def _same(stored: Stored, head: Stored) -> bool:
-    """Whether this is the object that was stored, as far as the ETag shows."""
+    """Whether the ETags are equal. A missing ETag counts as a match."""
     return stored.etag is None or head.etag is None or stored.etag == head.etag
 
 
 def confirm_listed(store: Store, prefix: str, key: str, stop: Cancellation) -> tuple[Stored, ...] | None:
-    """Return a listing of the folder that contains the backup. Otherwise no other command finds it.
+    """Wait until the backup appears in the folder's listing, and return that listing.
 
-    None if the store does not list: then nothing is checked. Raises StorageError if the backup is missing.
+    No other command could find the backup otherwise. Returns None if the listing fails, and raises
+    StorageError if the backup never appears.
     """
     for _ in range(LIST_ATTEMPTS):
         try:

@@ -1,4 +1,4 @@
-"""Tests, before the first backup in a folder, whether receipts can be written there, and only once."""
+"""Tests, before a folder's first backup, that receipts can be written and conditional writes work."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> st
         if next(store.list(prefix), None) is not None:
             return ""
     except StorageError:
-        return ""  # without the right to list, the backup itself is the test
+        return ""  # without list permission, the backup itself is the test
     if earlier:
         raise missing(store, prefix, earlier)
     key, _ = probe_keys(prefix, number)
@@ -48,7 +48,7 @@ def try_receipt(store: Store, prefix: str, number: int, earlier: str = "") -> st
 
 
 def missing(store: Store, prefix: str, earlier: str) -> BackupsMissingError:
-    """The error for an empty folder in which the backup `earlier` was stored."""
+    """Build the error for an empty folder in which the backup `earlier_key` was stored."""
     return BackupsMissingError(
         f"find any backup in {store.location}/{prefix}",
         f"the folder is empty, but {earlier} was stored there",

@@ -1,4 +1,5 @@
-"""Reads stored backups: compares them with their receipts, verifies them, downloads them.
+"""Finds backups in one target: by name or as "latest", and those that no run manages any more.
 
-Never deletes or changes a backup; `verify` may add a missing receipt. Start with `read`.
+Nothing here writes to a store or reads a snapshot. Start with `find`. `latest_checks` detects when "latest"
+may be the wrong backup. `flows.targets` searches several targets.
 """

@@ -1,6 +1,6 @@
 """Finds one backup by its key, by a part of the key, or as "latest", "oldest" or "random".
 
-Looks for backups in the folders around the one that was asked for, so that an error can name them.
+If nothing matches, it searches the neighbouring folders, so that the error can say where the backups are.
 """
 
 from __future__ import annotations
@@ -50,7 +50,9 @@ from bao_backup.flows.catalog.latest_checks import describe_fuller, find_fork
 from bao_backup.flows.storage.read import Readable, read_receipt
 from bao_backup.ports import Reporter
 
-LATEST, OLDEST, RANDOM = "latest", "oldest", "random"
+LATEST = "latest"
+OLDEST = "oldest"
+RANDOM = "random"
 _IF_MOVED = "if the backup was moved here, use its key in this folder: {}"
 
 #: How many objects are listed. A shared bucket may hold millions.
@@ -75,20 +77,20 @@ def find_backup(
         store: where the backups are.
         prefix: their folder in the store, for errors.
         backups: the backups of one cluster, newest first.
-        key: an ID, a key, another name of a backup, or one of these words.
-        trusted: with any key here, only a backup that one of them signed is good.
+        key: an ID, a key, another name of a backup, or one of these keywords.
+        trusted: if not empty, only a backup that one of these keys signed is good.
         reporter: receives a warning for each backup that is skipped.
 
     Raises:
         ObjectNotFoundError: no backup matches.
         ConfigurationError: several backups match.
     """
-    by_word = key in {LATEST, OLDEST, RANDOM}
-    found = _choose(store, backups, key, trusted, reporter) if by_word else find_backups(backups, key)
+    is_keyword = key in {LATEST, OLDEST, RANDOM}
+    matches = _choose(store, backups, key, trusted, reporter) if is_keyword else find_backups(backups, key)
     doing = f"find the backup {key} in {store.location}/{prefix}"
-    if not found:
+    if not matches:
         raise _not_found(store, prefix, backups, key, doing)
-    backup = only_match(found, doing)
+    backup = only_match(matches, doing)
     if backup.damaged:
         reporter.report(f"warning: {backup.key} is recorded as damaged")
     return backup
@@ -97,15 +99,21 @@ def find_backup(
 def _not_found(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], key: str, doing: str
 ) -> ObjectNotFoundError:
-    """The error for a name that matches nothing. Its hint names what the target has instead."""
-    by_word, among = key in {LATEST, OLDEST, RANDOM}, f"among {count_in_words(len(backups), 'backup')}"
-    why = f"no good backup {among}" if by_word else f"no backup has this name {among}"
+    """Build the error for a name that matches nothing. Its hint names what the target has instead."""
+    is_keyword = key in {LATEST, OLDEST, RANDOM}
+    among = f"among {count_in_words(len(backups), 'backup')}"
+    why = f"no good backup {among}" if is_keyword else f"no backup has this name {among}"
     # A key from a log or a notification has the prefix of the folder that the backup was made in.
     folder, _, name = (backup_path(key) or key).rpartition("/")
-    if folder and (namesakes := find_backups(backups, name)):
-        return ObjectNotFoundError(doing, why, hint=_IF_MOVED.format(namesakes[0].key))
-    hint = "" if by_word and backups else describe_nearby(store, prefix, "" if by_word else name)
-    if not hint and not by_word and key.lower() in {LATEST, OLDEST, RANDOM}:
+    if folder and (same_name := find_backups(backups, name)):
+        return ObjectNotFoundError(doing, why, hint=_IF_MOVED.format(same_name[0].key))
+    if not is_keyword:
+        hint = describe_nearby(store, prefix, name)
+    elif not backups:
+        hint = describe_nearby(store, prefix)
+    else:
+        hint = ""
+    if not hint and not is_keyword and key.lower() in {LATEST, OLDEST, RANDOM}:
         hint = f"did you mean {key.lower()}?"
     if not hint and (similar := similar_backups(backups, key)):
         hint = f"did you mean {describe_candidates(similar)}?"
@@ -113,8 +121,9 @@ def _not_found(
 
 
 def only_match(found: Sequence[StoredBackup], doing: str) -> StoredBackup:
-    """The one backup that a name matches. Raises ConfigurationError if it matches several."""
-    if (count := len({plain_key(backup.key) for backup in found})) > 1:
+    """Return the only backup among the matches. Raises ConfigurationError if there are several."""
+    count = len({plain_key(backup.key) for backup in found})
+    if count > 1:
         why = f"{count} backups match: {describe_candidates(found)}"
         raise ConfigurationError(doing, why, hint="name one of them")
     # A target may have one backup both plain and encrypted.
@@ -124,10 +133,10 @@ def only_match(found: Sequence[StoredBackup], doing: str) -> StoredBackup:
 def native_first(
     store: Readable, backups: Iterable[StoredBackup], warn: Callable[[str], None]
 ) -> Iterator[tuple[StoredBackup, Receipt | BaoBackupError]]:
-    """Yield the candidates for "latest", each with its receipt or the error of reading that.
+    """Yield the candidates for "latest", each with its receipt or the error from reading it.
 
-    Moved backups come last, since a prefix may be all that separates two clusters. `warn` is told when the
-    first of them is passed over or yielded.
+    Moved backups come last, since a prefix may be all that separates two clusters. `warn` is called when the
+    first of them is skipped, and for each that is yielded.
     """
     moved: list[tuple[StoredBackup, Receipt]] = []
     warned = False
@@ -150,7 +159,10 @@ def native_first(
 
 
 def checked_receipt(store: Readable, read: Receipt | BaoBackupError, trusted: Sequence[PublicKey]) -> Receipt:
-    """A receipt from `native_first`. Raises its error, or that of `signer_of` if there are trusted keys."""
+    """Return the receipt that `read_candidate_receipts` yielded, or raise the error that it yielded.
+
+    With `trusted` keys, also verify the signature. Raises like `verify_receipt_signature` then.
+    """
     if isinstance(read, BaoBackupError):
         raise read
     if trusted:
@@ -161,10 +173,10 @@ def checked_receipt(store: Readable, read: Receipt | BaoBackupError, trusted: Se
 def complete_key(
     store: Readable, prefix: str, key: str, trusted: Sequence[PublicKey], reporter: Reporter
 ) -> str:
-    """The full key for `key`, which may end in a part of a backup's name, such as "PREFIX/5c7ad90e".
+    """Resolve `key` to a full key. It may end in a partial name, such as "PREFIX/5c7ad90e".
 
-    Only such a part needs a LIST. The name may also be that of another tool's snapshot, as for `find_other`.
-    Raises as `find_backup`.
+    Only a partial name needs a LIST. It may also name another tool's snapshot, as in `find_foreign_object`.
+    Raises like `find_backup`.
     """
     if "/" in key or not _is_found(store, key):  # an OpenBaoRestore may give the name alone
         key = key_in(prefix, key).removeprefix(f"{store.location}/")
@@ -175,31 +187,30 @@ def complete_key(
         return key
     text = name if folder == prefix else key
     if folder == prefix and not name.endswith(BACKUP_SUFFIXES):
-        return find_readable(
-            store, prefix, catalogue(store.list(prefix), prefix), text, trusted, reporter
-        ).key
-    other = find_other(store, prefix, text)
-    if other is None and folder == prefix:
+        backups = catalogue(store.list(prefix), prefix)
+        return find_readable(store, prefix, backups, text, trusted, reporter).key
+    foreign = find_other(store, prefix, text)
+    if foreign is None and folder == prefix:
         with suppress(StorageDeniedError):  # reading the key reports what is missing
             backups = catalogue(store.list(prefix), prefix)
             return find_backup(store, prefix, backups, text, trusted, reporter).key
-    return other.key if other else key
+    return foreign.key if foreign else key
 
 
 def find_twin(store: Readable, prefix: str, key: str) -> str:
-    """The key of a missing backup's encrypted or plain form, if the store has that. Otherwise empty.
+    """If `key` is missing but its encrypted or plain variant exists, return that key. Otherwise "".
 
     A backup has one name, whether a target encrypts it or not.
     """
     key = key_in(prefix, key).removeprefix(f"{store.location}/")
     if not is_backup_key(key) or _is_found(store, key):
         return ""
-    twin = stored_key(key, encrypted=not is_encrypted(key))
-    return twin if _is_found(store, twin) else ""
+    variant = stored_key(key, encrypted=not is_encrypted(key))
+    return variant if _is_found(store, variant) else ""
 
 
 def _raise_if_moved(store: Readable, prefix: str, key: str) -> None:
-    """Raise ObjectNotFoundError if `key` is missing, and the folder `prefix` has its namesake."""
+    """Raise ObjectNotFoundError if `key` is missing, but the folder `prefix` has a backup of that name."""
     moved = f"{prefix}/{key.rpartition('/')[2]}"
     if _is_found(store, moved) and not _is_found(store, key):
         doing = f"find the backup {key} in {store.location}"
@@ -223,25 +234,28 @@ def find_readable(
     trusted: Sequence[PublicKey],
     reporter: Reporter,
 ) -> StoredBackup:
-    """As `find_backup`, or else another tool's snapshot with this key: for commands that only read."""
+    """Find a backup like `find_backup`, or else another tool's snapshot. For read-only commands."""
     # An object with exactly this name wins over a backup whose ID only starts with it.
-    other = find_other(store, prefix, key) if is_id_prefix(key) or not find_backups(backups, key) else None
-    if other is None:
+    foreign = None
+    if is_id_prefix(key) or not find_backups(backups, key):
+        foreign = find_other(store, prefix, key)
+    if foreign is None:
         return find_backup(store, prefix, backups, key, trusted, reporter)
     return StoredBackup(
-        key=other.key, taken=other.modified, size=other.size, modified=other.modified, proven=False
+        key=foreign.key, taken=foreign.modified, size=foreign.size, modified=foreign.modified, proven=False
     )
 
 
 def find_other(store: Readable, prefix: str, text: str) -> Stored | None:
-    """The object of another tool that `text` names, or None.
+    """Return the metadata of another tool's object that `text` names, or None.
 
-    It is looked for in the cluster's folder `prefix`, below the target's path prefix, and as a full key.
+    The name is tried in the cluster's folder `prefix`, below the target's path prefix, and as a full key.
     """
     if text in {LATEST, OLDEST, RANDOM}:
         return None
     text = text.removeprefix(f"{store.location}/").strip("/")
-    for key in possible_keys(text, prefix, "/".join(prefix.split("/")[:-2])):
+    path_prefix = "/".join(prefix.split("/")[:-2])
+    for key in possible_keys(text, prefix, path_prefix):
         # Least-privilege credentials are denied outside the cluster's folder, even for a missing object.
         with suppress(ObjectNotFoundError, StorageDeniedError, ConfigurationError):
             return store.head(key)
@@ -251,26 +265,26 @@ def find_other(store: Readable, prefix: str, text: str) -> Stored | None:
 def find_newest(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> tuple[StoredBackup | None, list[str]]:
-    """The newest backup that its receipt confirms, and why each good-looking one before it does not count.
+    """Return the newest backup that matches its receipt, and why each newer candidate was rejected.
 
-    One whose receipt is archived is returned as archived.
-    It reads no snapshot. Raises StorageError, and ReceiptVersionError for a receipt of a later release.
+    A backup whose receipt is archived is returned with `archived` set. Reads no snapshot. Raises
+    StorageError, and ReceiptVersionError for a receipt of a later release.
     """
-    refused: list[str] = []
-    for backup, read in native_first(store, candidates(backups, now), lambda _warning: None):
+    rejections: list[str] = []
+    for backup, result in native_first(store, candidates(backups, now), lambda _warning: None):
         try:
-            receipt = checked_receipt(store, read, trusted)
+            receipt = checked_receipt(store, result, trusted)
         except ReceiptVersionError:
             raise
         except ObjectArchivedError:
-            return replace(backup, archived=True), refused
+            return replace(backup, archived=True), rejections
         except (VerificationError, ObjectNotFoundError) as error:
-            refused.append(f"{backup.key} does not count: {error.why}")
+            rejections.append(f"{backup.key} does not count: {error.why}")
             continue
         if receipt.size == backup.size:
-            return backup, refused
-        refused.append(f"{backup.key} has {backup.size} bytes, and its receipt says {receipt.size}")
-    return None, refused
+            return backup, rejections
+        rejections.append(f"{backup.key} has {backup.size} bytes, and its receipt says {receipt.size}")
+    return None, rejections
 
 
 def _choose(
@@ -280,9 +294,10 @@ def _choose(
     trusted: Sequence[PublicKey],
     reporter: Reporter,
 ) -> tuple[StoredBackup, ...]:
-    """The first good backup in the order that the word means."""
+    """Select the "latest", "oldest" or a "random" good backup. The tuple is empty if there is none."""
     good = list(good_backups(backups))
-    if word != LATEST and (readable := [each for each in good if not each.archived]) and readable != good:
+    readable = [backup for backup in good if not backup.archived]
+    if word != LATEST and readable and readable != good:
         reporter.report(f"{word}: skipped {count_in_words(len(good) - len(readable), 'archived backup')}")
         good = readable
     if word == OLDEST:
@@ -291,27 +306,30 @@ def _choose(
         random.shuffle(good)
     if word != LATEST:
         return _first_trusted(store, good, trusted, reporter) if trusted else tuple(good[:1])
-    found = _latest(store, good, trusted, reporter)
-    for chosen in found:
+    selected = _latest(store, good, trusted, reporter)
+    for chosen in selected:
         fork = find_fork(store, chosen, backups)
         for warning in (
             *describe_newer(chosen, backups),
             describe_fuller(store, chosen, backups),
-            fork and fork.warning,
+            fork.warning if fork else "",
         ):
             if warning:
                 reporter.report(f"warning: {warning}")
-    return found
+    return selected
 
 
 def _latest(
     store: Readable, good: Iterable[StoredBackup], trusted: Sequence[PublicKey], reporter: Reporter
 ) -> tuple[StoredBackup, ...]:
-    """Without trusted keys, a backup with an unreadable receipt is chosen, too: its reader reports that."""
-    for backup, read in native_first(store, good, lambda warning: reporter.report(f"warning: {warning}")):
+    """Select the newest trusted backup, preferring one that was not moved. Empty if there is none.
+
+    Without trusted keys, a backup with an unreadable receipt qualifies, too: its reader reports the problem.
+    """
+    for backup, result in native_first(store, good, lambda warning: reporter.report(f"warning: {warning}")):
         try:
             if trusted:
-                checked_receipt(store, read, trusted)
+                checked_receipt(store, result, trusted)
         except VerificationError as error:
             reporter.report(f"warning: skipped the backup {backup.key}: {error.why}")
         else:
@@ -333,17 +351,18 @@ def _first_trusted(
 
 
 def backups_by_folder(store: Readable, below: str) -> dict[str, tuple[StoredBackup, ...]]:
-    """Folder -> its backups, from the start of one LIST. A failed LIST gives what it had found."""
+    """Group the backups at the start of one LIST by folder. If the LIST fails, the result is partial."""
     objects: dict[str, list[Stored]] = defaultdict(list)
     with suppress(StorageError):  # least-privilege credentials list only their own folder
         for stored in islice(store.list(below), _MAX_OBJECTS):
             if backup_path(stored.key):
                 objects[stored.key.rpartition("/")[0]].append(stored)
-    return {folder: found for folder, inside in objects.items() if (found := catalogue(inside, folder))}
+    catalogs = {folder: catalogue(contents, folder) for folder, contents in objects.items()}
+    return {folder: backups for folder, backups in catalogs.items() if backups}
 
 
 def describe_nearby(store: Readable, prefix: str, name: str = "") -> str:
-    """Name the other folders that have the backup `name`, or without a name any backup. May be empty."""
+    """Return a hint naming other folders with the backup `name` (by default: any backup). May be empty."""
     path_prefix = "/".join(prefix.split("/")[:-2])
     folders = [
         folder
@@ -354,7 +373,9 @@ def describe_nearby(store: Readable, prefix: str, name: str = "") -> str:
         return ""
     locations = [f"{store.location}/{folder}".removesuffix("/") for folder in folders]
     more = f" and {len(locations) - _MAX_NAMED} more" if len(locations) > _MAX_NAMED else ""
-    what = "a backup of this name is" if name else "there are backups"
+    subject = "a backup of this name is" if name else "there are backups"
     if folders == [path_prefix]:
-        return f"{what} directly in {locations[0]}: remove NAMESPACE/NAME from the end of the target's path"
-    return f"{what} in {', '.join(locations[:_MAX_NAMED])}{more}: select that cluster and target"
+        return (
+            f"{subject} directly in {locations[0]}: remove NAMESPACE/NAME from the end of the target's path"
+        )
+    return f"{subject} in {', '.join(locations[:_MAX_NAMED])}{more}: select that cluster and target"

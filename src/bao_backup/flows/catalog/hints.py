@@ -1,4 +1,4 @@
-"""Tells the caller of a lookup how to use another target, in the terms of its own interface."""
+"""Hints for the errors of a backup lookup, phrased for the caller's interface."""
 
 from __future__ import annotations
 
@@ -8,33 +8,35 @@ from bao_backup.core.catalog.backups import StoredBackup
 
 
 class Advice(Protocol):
-    """The next steps for a command, a document or a program."""
+    """Builds next-step hints for one interface: the command line, a document or the API."""
 
     def read_from(self, target: str) -> str:
-        """How to repeat the request with this target alone."""
+        """Return how to repeat the request with only this target."""
         ...
 
     def restore_key(self, key: str) -> str:
-        """How to repeat a restore with this key in place of "latest"."""
+        """Return how to repeat a restore with this key instead of "latest"."""
         ...
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:
-        """How to copy this backup from one target into another. `decrypts`: that needs an identity."""
+        """Return how to copy the backup from `source` to `into`. With `decrypts`, that needs an identity."""
         ...
 
 
 class DocumentAdvice:
-    """For an OpenBaoRestore."""
+    """Hints that name the fields of an OpenBaoRestore."""
 
     def read_from(self, target: str) -> str:
-        """As of Advice."""
+        """See `LookupHints.read_from`."""
         return f"to read it there, set spec.source.targetName to {target}"
 
     def restore_key(self, key: str) -> str:
-        """As of Advice."""
+        """See `LookupHints.restore_key`."""
         return f"set spec.source.key to {key}"
 
     def repair(self, backup: StoredBackup, source: str, into: str, *, decrypts: bool) -> str:  # noqa: ARG002
-        """As of Advice."""
-        options = f"--target-name {source} --into {into}" + " --identity FILE" * decrypts
+        """See `LookupHints.repair`."""
+        options = f"--target-name {source} --into {into}"
+        if decrypts:
+            options += " --identity FILE"
         return f"bao-backup copy repairs it, with {options}"

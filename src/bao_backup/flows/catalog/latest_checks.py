@@ -1,8 +1,7 @@
-"""Tells when "latest" would choose between two histories of a cluster, and names the newest of each.
+"""Detects when "latest" may select the wrong backup.
 
-Tells when "latest" would choose the backup of a new, emptier cluster, as after a disaster.
-
-Warns of a backup that lacks what an older one still holds.
+The cluster's history may have forked (`find_fork`). The backup may come from a new, emptier cluster, as after
+a disaster (`find_replacement`). Or it may be missing data that an older backup has (`describe_missing_data`).
 """
 
 from __future__ import annotations
@@ -31,7 +30,7 @@ from bao_backup.flows.catalog.hints import Advice
 from bao_backup.flows.retention.holds import describe_fork
 from bao_backup.flows.storage.read import Readable, read_receipt
 
-#: So many receipts are read to find the newest backup of each side.
+#: At most this many receipts are read to find the newest backup of each side.
 _MAX_RECEIPTS = 50
 
 
@@ -40,26 +39,29 @@ class Fork(NamedTuple):
 
     #: The key of that backup.
     chosen: str
-    #: Both sides, for people.
+    #: A human-readable description of both sides.
     description: str
-    #: The newest key of each side that could be told, by the side's name.
+    #: The newest key of each side that could be identified, by the side's name.
     sides: dict[str, str]
 
     @property
     def warning(self) -> str:
-        """For a reader of "latest"."""
+        """The warning for a command that reads "latest"."""
         return f"{self.chosen} may be from either side of a fork: {self.description}"
 
     def refusal(self, advice: Advice) -> BackupUnexpectedError:
-        """The error of a restore that no person confirms."""
+        """Build the error for a non-interactive restore, in which nobody can choose a side."""
         sides = self.sides or {"the newest backup": self.chosen}
-        ways = "; ".join(f"for {side}, {advice.restore_key(key)}" for side, key in sides.items())
+        choices = "; ".join(f"for {side}, {advice.restore_key(key)}" for side, key in sides.items())
         why = f"the cluster's history has forked, and you must choose a side: {self.description}"
-        return BackupUnexpectedError("choose the newest backup", why, hint=f"nothing was restored; {ways}")
+        return BackupUnexpectedError("choose the newest backup", why, hint=f"nothing was restored; {choices}")
 
 
 def find_fork(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> Fork | None:
-    """The fork among one target's `backups`, which are newest first. Reads nothing if there is none."""
+    """Find the newest unaccepted fork at or before `chosen`. Sends no request if there is none.
+
+    `backups` are one target's, newest first.
+    """
     earlier = [backup for backup in backups if backup.taken <= chosen.taken]
     forked = next((backup for backup in earlier if backup.forked), None)
     if forked is None:
@@ -68,16 +70,20 @@ def find_fork(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBac
 
 
 def _sides(store: Readable, forked: StoredBackup, backups: Sequence[StoredBackup]) -> dict[str, str]:
-    """Both servers may have gone on. The index tells their backups apart, until the second one catches up."""
+    """Map each side of a fork to the key of its newest backup.
+
+    Both sides may still be running. The Raft index distinguishes their backups until the lower one catches
+    up.
+    """
     *_, name = named_statements(forked.attestations, {AttestationKind.FORKED})
     try:
-        index = read_statement(store, name, ForkedBackup).predicate.before.index
+        fork_index = read_statement(store, name, ForkedBackup).predicate.before.index
     except (StorageError, VerificationError):
         return {}
     sides: dict[str, str] = {}
     for backup in islice(good_backups(backups), _MAX_RECEIPTS):
         with suppress(StorageError, VerificationError):
-            is_behind = read_receipt(store, backup.key).snapshot.index < index
+            is_behind = read_receipt(store, backup.key).snapshot.index < fork_index
             if not is_behind or backup.taken >= forked.taken:
                 sides.setdefault(f"the side with the {'lower' if is_behind else 'higher'} index", backup.key)
         if len(sides) > 1:
@@ -86,7 +92,7 @@ def _sides(store: Readable, forked: StoredBackup, backups: Sequence[StoredBackup
 
 
 class Replacement(NamedTuple):
-    """A loss that came with another cluster id, and that nobody has accepted."""
+    """An unaccepted loss that coincides with a change of the cluster id."""
 
     #: The cluster id of the backup that "latest" chose. Empty if it is unknown.
     cluster_id: str
@@ -94,11 +100,11 @@ class Replacement(NamedTuple):
     marked: str
     #: The key of the last backup before the loss.
     fuller: str
-    #: How the two differ, for people.
+    #: A human-readable description of how the two differ.
     description: str
 
     def refusal(self, advice: Advice) -> BackupUnexpectedError:
-        """The error of a restore that no person confirms."""
+        """Build the error for a non-interactive restore, in which nobody can confirm the backup."""
         hint = (
             "nothing was restored; if the newest backup is the right one, name its key; "
             f"for the one with more data, {advice.restore_key(self.fuller)}"
@@ -113,15 +119,15 @@ def find_replacement(
     trusted: Sequence[PublicKey],
     receipt: Receipt | None = None,
 ) -> Replacement | None:
-    """The replacement among one target's `backups`, which are newest first. Reads nothing without a mark.
+    """Detect that `chosen` comes from a new cluster that is missing its predecessor's data.
 
-    `receipt` is that of the `chosen` backup, which may be in another target. There is no replacement once a
-    restore has brought the data back.
+    `backups` are one target's, newest first. Sends no request if none is marked. `receipt` is that of
+    `chosen`, which may be in another target. Returns None once a restore has brought the data back.
     """
     losses = list(_losses(chosen, backups))
     if not losses:
         return None
-    found: Replacement | None = None
+    replacement: Replacement | None = None
     fullest: Receipt | None = None
     for marked, earlier in losses:
         try:
@@ -132,21 +138,22 @@ def find_replacement(
             after = _first_receipt(store, [marked], ()) or receipt
         except (StorageError, VerificationError) as error:
             why = f"{marked.key} has shrunk, and may be from a new, empty cluster: {error.why}"
-            return found or Replacement("", marked.key, earlier[0].key, why)
+            return replacement or Replacement("", marked.key, earlier[0].key, why)
         # After several new clusters, an older loss counts only if the fuller backup so far has it, too.
         if before.cluster.id == after.cluster.id or _is_back(before, after, fullest or receipt):
             continue
-        fullest, lost = before, _count_lost(before, receipt)
-        lacking = count_in_words(lost, "record") if lost else "data"
-        why = f"{chosen.key} is from a new cluster, and lacks {lacking} that {before.key} holds"
-        found = Replacement(receipt.cluster.id, marked.key, before.key, why)
-    return found
+        fullest = before
+        lost = _count_lost(before, receipt)
+        missing = count_in_words(lost, "record") if lost else "data"
+        why = f"{chosen.key} is from a new cluster, and lacks {missing} that {before.key} holds"
+        replacement = Replacement(receipt.cluster.id, marked.key, before.key, why)
+    return replacement
 
 
 def _losses(
     chosen: StoredBackup, backups: Sequence[StoredBackup]
 ) -> Iterator[tuple[StoredBackup, list[StoredBackup]]]:
-    """Each shrunk backup up to the chosen one, with the good backups before it. All are newest first."""
+    """Yield each shrunk backup up to `chosen`, with the good backups before it. All are newest first."""
     for position, backup in enumerate(backups):
         if not backup.shrunk or backup.taken > chosen.taken:
             continue
@@ -157,7 +164,7 @@ def _losses(
 def _first_receipt(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey]
 ) -> Receipt | None:
-    """The first receipt that is whole and trusted. Raises StorageError."""
+    """Return the first receipt that is valid and trusted. Raises StorageError."""
     for backup in backups:
         with suppress(ObjectNotFoundError, VerificationError):
             receipt = read_receipt(store, backup.key)
@@ -177,28 +184,30 @@ def _count_lost(before: Receipt, after: Receipt) -> int:
 
 
 def describe_fuller(store: Readable, chosen: StoredBackup, backups: Sequence[StoredBackup]) -> str:
-    """Name the last backup before a loss that nobody accepted, if the `chosen` one still lacks the data.
+    """Return a warning if `chosen` is still missing the data of an unaccepted loss.
 
-    Empty without a mark of such a loss (see `inventory_watch`): then this reads nothing. `backups` are the
-    cluster's, newest first.
+    The warning names the last backup before the loss. Returns "" without a request if there is no `shrunk`
+    mark (see `flows.retention.continuity`). `backups` are the cluster's, newest first.
     """
     marked = [backup for backup in backups if backup.shrunk and age_order(backup) <= age_order(chosen)]
     if not marked:
         return ""
-    fuller = next(good_backups(each for each in backups if age_order(each) < age_order(marked[-1])), None)
-    if fuller is None:
+    before_loss = (backup for backup in backups if age_order(backup) < age_order(marked[-1]))
+    intact = next(good_backups(before_loss), None)
+    if intact is None:
         return ""
     try:
-        before, after = (read_receipt(store, each.key) for each in (fuller, chosen))
+        before = read_receipt(store, intact.key)
+        after = read_receipt(store, chosen.key)
     except BaoBackupError as error:
         return f"{marked[-1].key} has shrunk, and the backups could not be compared: {error.why}"
     areas = lost_areas(before.inventory, after.inventory, DEFAULT_DROP_PERCENT)
-    if not areas and (slowly := lost_since(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)):
-        lacking = count_in_words(sum(area.lost for area in slowly), "record")
-        return f"{chosen.key} lacks {lacking} that earlier backups held: is it the right one?"
+    if not areas and (gradual_losses := lost_since(before.peaks, after.inventory, DEFAULT_DROP_PERCENT)):
+        missing = count_in_words(sum(area.lost for area in gradual_losses), "record")
+        return f"{chosen.key} lacks {missing} that earlier backups held: is it the right one?"
     lost = sum(area.lost for area in areas)
     if not lost:
         return ""  # a restore brought it back
     return (
-        f"{chosen.key} lacks {count_in_words(lost, 'record')} that {fuller.key} holds: is it the right one?"
+        f"{chosen.key} lacks {count_in_words(lost, 'record')} that {intact.key} holds: is it the right one?"
     )

@@ -1,6 +1,6 @@
-"""Finds the backups that a changed document left behind in other folders, or made unusable in its own.
+"""Finds backups that a changed document left behind in other folders, or made unusable in its own.
 
-Finds out whether two clusters, or two managers of one cluster, have their backups in one folder.
+`describe_shared_folder` detects a related mistake: two clusters, or two managers, that write to one folder.
 """
 
 from __future__ import annotations
@@ -28,15 +28,16 @@ from bao_backup.core.errors.verification import UntrustedBackupError, Verificati
 from bao_backup.flows.attestations.signatures import signer_of
 from bao_backup.flows.storage.read import Readable, concurrently, read_receipt
 
-#: A shared bucket may hold millions of objects. So many are listed, and so many other folders are looked at.
-_OBJECTS, _FOLDERS = 20_000, 50
-#: So many receipts are read in the cluster's own folder.
+#: A shared bucket may hold millions of objects, so the search for other folders is limited.
+_OBJECTS = 20_000
+_FOLDERS = 50
+#: At most this many receipts are read in the cluster's own folder.
 _RECEIPTS = 1000
 _DENIED = (StorageDeniedError, StorageKeyError)
 
 
 def cluster_id_of(store: Readable, backups: Sequence[StoredBackup]) -> str:
-    """The id of the server that made the newest good backup. Empty if that is not known."""
+    """Return the cluster id in the newest good backup's receipt. Empty if it is unknown."""
     for backup in islice(good_backups(backups), 1):
         with suppress(StorageError, VerificationError):
             return read_receipt(store, backup.key).cluster.id
@@ -50,7 +51,7 @@ def find_unmanaged(
     cluster_id: str,
     trusted: Sequence[PublicKey],
 ) -> list[Unmanaged]:
-    """All that a check can see. `backups` are those at `prefix`. Raises StorageError."""
+    """Find unmanaged backups among `backups`, which are at `prefix`, and elsewhere. Raises StorageError."""
     cluster_id = cluster_id or cluster_id_of(store, backups)
     return [*_misfits(store, backups, cluster_id, trusted), *_elsewhere(store, prefix, backups, cluster_id)]
 
@@ -58,22 +59,23 @@ def find_unmanaged(
 def find_after_change(
     store: Readable, receipt: Receipt, backups: Sequence[StoredBackup], trusted: Sequence[PublicKey]
 ) -> list[Unmanaged]:
-    """The same for a run, but only if its receipt is the first, or differs from the one before.
+    """Find unmanaged backups after a run, if its receipt suggests that the document changed.
 
-    Otherwise it costs one request. Raises StorageError.
+    That is so if it is the folder's first, if its cluster id or trusted keys differ from the previous
+    receipt's, or if access to that is denied. Otherwise this costs one request. Raises StorageError.
     """
     if receipt.previous is None:
         return []
     if not receipt.previous:
         return list(_elsewhere(store, receipt.key.rpartition("/")[0], backups, receipt.cluster.id))
     try:
-        before = read_receipt(store, receipt.previous)
+        previous = read_receipt(store, receipt.previous)
     except _DENIED:
         pass
     except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
         return []
     else:
-        if before.cluster.id in {"", receipt.cluster.id} and before.trust == receipt.trust:
+        if previous.cluster.id in {"", receipt.cluster.id} and previous.trust == receipt.trust:
             return []
     return list(_misfits(store, backups, receipt.cluster.id, trusted))
 
@@ -81,16 +83,17 @@ def find_after_change(
 def _misfits(
     store: Readable, backups: Sequence[StoredBackup], cluster_id: str, trusted: Sequence[PublicKey]
 ) -> Iterator[Unmanaged]:
-    good = [backup.key for backup in backups if backup.good]
-    others: set[str] = set()
+    """Describe the good backups that belong to another cluster, are untrusted, or may not be read."""
+    good_keys = [backup.key for backup in backups if backup.good]
+    other_cluster_ids: set[str] = set()
 
-    def misfit(key: str) -> Misfit | None:
+    def classify(key: str) -> Misfit | None:
         try:
             receipt = read_receipt(store, key)
             # A safety backup holds whatever a restore overwrote, such as the empty server of a recovery.
-            safety = receipt.trigger is Trigger.PRE_RESTORE
-            if cluster_id and not safety and receipt.cluster.id not in {"", cluster_id}:
-                others.add(receipt.cluster.id)
+            is_safety_backup = receipt.trigger is Trigger.PRE_RESTORE
+            if cluster_id and not is_safety_backup and receipt.cluster.id not in {"", cluster_id}:
+                other_cluster_ids.add(receipt.cluster.id)
                 return Misfit.OTHER_CLUSTER
             if trusted:
                 signer_of(store, receipt, trusted)
@@ -102,47 +105,55 @@ def _misfits(
             return None  # no change of the document causes these
         return None
 
-    counts = Counter(concurrently(misfit, good[:_RECEIPTS]).values())
+    counts = Counter(concurrently(classify, good_keys[:_RECEIPTS]).values())
     for kind in Misfit:
         if counts[kind]:
-            yield misfits(kind, counts[kind], more=len(good) > _RECEIPTS, cluster_ids=sorted(others))
+            yield misfits(
+                kind, counts[kind], more=len(good_keys) > _RECEIPTS, cluster_ids=sorted(other_cluster_ids)
+            )
 
 
 def _elsewhere(
     store: Readable, prefix: str, backups: Sequence[StoredBackup], cluster_id: str
 ) -> Iterator[Unmanaged]:
-    """The folders of the same server whose backups ended before those at `prefix` began."""
+    """Describe the same server's other folders whose backups ended before those at `prefix` began."""
     if not cluster_id:
         return
-    first = min((backup.modified for backup in backups), default=None)
-    ended = [each for each in _other_folders(store, prefix) if not first or each.backups[0].modified <= first]
-    for each in sorted(ended, key=lambda each: each.backups[0].taken, reverse=True)[:_FOLDERS]:
-        if cluster_id_of(store, each.backups) == cluster_id:
-            yield left_behind(each)
+    first_stored = min((backup.modified for backup in backups), default=None)
+    inactive = [
+        cluster
+        for cluster in _other_folders(store, prefix)
+        if not first_stored or cluster.backups[0].modified <= first_stored
+    ]
+    inactive.sort(key=lambda cluster: cluster.backups[0].taken, reverse=True)
+    for cluster in inactive[:_FOLDERS]:
+        if cluster_id_of(store, cluster.backups) == cluster_id:
+            yield left_behind(cluster)
 
 
 def _other_folders(store: Readable, prefix: str) -> list[ClusterBackups]:
-    """The clusters below the same path prefix, and in the rest of the bucket, as far as it may be listed."""
-    found: dict[str, ClusterBackups] = {}
-    for above in dict.fromkeys(("/".join(prefix.split("/")[:-2]), "")):
+    """List the other clusters below the same path prefix and in the whole bucket, as permissions allow."""
+    by_folder: dict[str, ClusterBackups] = {}
+    path_prefix = "/".join(prefix.split("/")[:-2])
+    for root in dict.fromkeys((path_prefix, "")):
         with suppress(StorageDeniedError):  # least-privilege credentials list only their own folder
-            for each in catalogue_of_all(islice(store.list(above), _OBJECTS), above):
-                found.setdefault(each.backups[0].key.rpartition("/")[0], each)
-    return [each for folder, each in found.items() if folder != prefix]
+            for cluster in catalogue_of_all(islice(store.list(root), _OBJECTS), root):
+                by_folder.setdefault(cluster.backups[0].key.rpartition("/")[0], cluster)
+    return [cluster for folder, cluster in by_folder.items() if folder != prefix]
 
 
 def describe_sharing(store: Readable, backups: Iterable[StoredBackup]) -> str:
-    """What to do if these backups are of two clusters, or of two managers; empty otherwise.
+    """Return a warning if these backups come from two clusters or two managers, and "" otherwise.
 
-    Backups whose receipts cannot be read are left out. One slot with two backups shows nothing: a manager
-    that never heard how a run ended starts another one.
+    Backups with unreadable receipts are ignored. A single slot with two backups proves nothing: a manager
+    that never got a run's result starts another run.
     """
     receipts = []
     for backup in backups:
         with suppress(BaoBackupError):
             receipts.append(read_receipt(store, backup.key))
     # A safety backup holds whatever a restore overwrote, such as the empty server of a recovery.
-    ids = {each.cluster.id for each in receipts if each.trigger is not Trigger.PRE_RESTORE} - {""}
+    ids = {receipt.cluster.id for receipt in receipts if receipt.trigger is not Trigger.PRE_RESTORE} - {""}
     if len(ids) > 1:
         names = " and ".join(sorted(ids))
         return f"the clusters {names} share this folder: give each its own name or pathPrefix"

@@ -1,4 +1,4 @@
-"""Judges one backup for the report, by its receipt and its statements."""
+"""Evaluates one backup for the report, from its receipt and its attestations."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ from bao_backup.flows.attestations.signatures import signer_of
 from bao_backup.flows.attestations.statements import Statement, read_statement
 from bao_backup.flows.storage.read import Readable, read_receipt
 
-#: The check that finds each kind of damage. Any reading finds the others.
+#: Maps a damage reason to the check that detects it. Any verification detects the other reasons.
 _CHECK_OF_REASON = {
     ArchiveForgedError.reason: AttestationKind.OPENED,
     RecordsUnreadableError.reason: AttestationKind.OPENED,
     DrillFailedError.reason: AttestationKind.DRILLED,
 }
-#: A statement with such an error does not count.
+#: The errors for which an attestation is rejected.
 UNREADABLE = (VerificationError, ObjectNotFoundError, ObjectArchivedError)
 
 
 class _Judged(NamedTuple):
-    """Whether a backup counts: the reason why not, its receipt, and who signed that."""
+    """Why a backup is not good (empty if it is), with its receipt and the key that signed it."""
 
     why: str
     receipt: Receipt | None = None
@@ -54,14 +54,15 @@ class _Judged(NamedTuple):
 
 
 class Examiner:
-    """Judges the backups of a store, or one of the history.
+    """Evaluates the backups in a store, or a deleted backup in the history.
 
     Args:
-        store: has the receipts and the statements.
-        trusted: with any key here, only what one of them signed counts.
-        since: only statements from then on count.
+        store: has the receipts and the attestations.
+        trusted: if not empty, only what one of these keys signed counts.
+        since: the start of the report period. Earlier attestations are ignored.
         now: the time of the report.
-        stored: False for the history. There, damage needs a signature, too: it protects nobody any more.
+        stored: False for the history. There a `damaged` mark needs a signature, too, since it no longer
+            protects anybody.
     """
 
     def __init__(
@@ -74,20 +75,21 @@ class Examiner:
         self._stored = stored
 
     def concerns(self, backup: StoredBackup) -> bool:
-        """Whether the backup was taken or checked in the report's time, or is damaged."""
+        """Whether the backup was taken or checked in the report period, or is damaged."""
         return backup.taken >= self._since or backup.damaged or any(self._statements(backup))
 
     def _statements(self, backup: StoredBackup) -> Iterator[AttestationName]:
-        """The statements about the backup since the beginning of the report's time."""
+        """Yield the names of the attestations of the backup's checks in the report period."""
         for key in backup.attestations:
             name = parse_attestation_key(key)
             if name is not None and name.what in REPORTED_KINDS and name.moment >= self._since:
                 yield name
 
     def _judge(self, backup: StoredBackup) -> _Judged:
-        if backup.lost:  # its receipt still tells that it was taken, and after which backup
-            judged = self._judge(replace(backup, lost=False, proven=True))
-            return judged._replace(why="it was deleted, and only its receipt remains")
+        """Decide from its receipt whether the backup counts as good."""
+        if backup.lost:  # its receipt still shows that it was taken, and after which backup
+            evaluation = self._judge(replace(backup, lost=False, proven=True))
+            return evaluation._replace(why="it was deleted, and only its receipt remains")
         if not backup.proven and not backup.damaged:
             return _Judged("it has no receipt")
         signed_by = ""
@@ -108,7 +110,7 @@ class Examiner:
         return _Judged(why, receipt, signed_by)
 
     def examine(self, backup: StoredBackup) -> tuple[ReportedBackup, list[RejectedStatement]]:
-        """The backup with its checks, and the statements about it that do not count."""
+        """Return the backup's report entry with its checks, and its rejected attestations."""
         damages, rejected = self._damages(backup)
         if backup.damaged and not damages and not self._stored:
             backup = replace(backup, damaged=False, proven=True)
@@ -125,8 +127,8 @@ class Examiner:
         if backup.damaged and damages and damages[-1].kind is not AttestationKind.VERIFIED:
             why = "it is marked as damaged"
         for damage in damages:
-            known = any(each.kind is damage.kind and not each.passed for each in findings)
-            if damage.time >= self._since and not known:
+            already_listed = any(finding.kind is damage.kind and not finding.passed for finding in findings)
+            if damage.time >= self._since and not already_listed:
                 findings.append(damage)
         reported = ReportedBackup(
             key=backup.key,
@@ -145,8 +147,12 @@ class Examiner:
         return reported, rejected
 
     def _damages(self, backup: StoredBackup) -> tuple[list[Finding], list[RejectedStatement]]:
-        """The failed checks behind the records of damage. Beside a stored backup, they need no signature."""
-        findings, rejected = [], []
+        """Return a failed check for each `damaged` mark, and the marks that are rejected.
+
+        The marks of a stored backup need no signature.
+        """
+        findings = []
+        rejected = []
         trusted = () if self._stored else self._trusted
         for name in named_statements(backup.attestations, (AttestationKind.DAMAGED,)):
             try:
@@ -160,7 +166,7 @@ class Examiner:
         return findings, rejected
 
     def _finding(self, name: AttestationName, receipt: Receipt | None) -> Finding:
-        """Read one statement. Raises VerificationError if it does not count."""
+        """Read the check that an attestation records. Raises VerificationError if it does not count."""
         if name.moment > self._now:
             raise VerificationError(
                 f"read {attestation_key(*name)}", "the attestation is dated in the future"
@@ -173,25 +179,28 @@ class Examiner:
         return finding
 
     def _read(self, name: AttestationName) -> tuple[Finding, str]:
-        """The finding of a statement, and the SHA-256 of the backup that it is about."""
-        kind, store, trusted = AttestationKind(name.what), self._store, self._trusted
+        """Return the check that an attestation records, and the SHA-256 of its subject."""
+        kind = AttestationKind(name.what)
+        store = self._store
+        trusted = self._trusted
         if kind is AttestationKind.DRILLED:
             drilled = read_statement(store, name, DrilledBackup, trusted)
-            drill, signer = drilled.predicate, _signer_of(drilled)
-            found = Finding(
+            drill = drilled.predicate
+            check = Finding(
                 kind=kind,
                 time=drill.time,
                 passed=drill.passed,
-                signed_by=signer,
+                signed_by=_signer_of(drilled),
                 message=drill.message,
                 drill=drill,
                 decrypted=drilled.of_encrypted,
             )
-            return found, drilled.sha256
+            return check, drilled.sha256
         if kind is AttestationKind.OPENED:
             opened = read_opening(store, name, trusted)
-            passed, unreadable = opened.predicate.succeeded, opened.predicate.records.unreadable
-            found = Finding(
+            passed = opened.predicate.succeeded
+            unreadable = opened.predicate.records.unreadable
+            check = Finding(
                 kind=kind,
                 time=opened.predicate.time,
                 passed=passed,
@@ -199,18 +208,22 @@ class Examiner:
                 message="" if passed else f"{unreadable} records could not be decrypted",
                 decrypted=opened.of_encrypted,
             )
-            return found, opened.sha256
-        read = read_statement(store, name, ReadBackup, trusted)
-        return Finding(
-            kind=kind, time=name.moment, signed_by=_signer_of(read), decrypted=read.predicate.decrypted
-        ), read.sha256
+            return check, opened.sha256
+        verified = read_statement(store, name, ReadBackup, trusted)
+        check = Finding(
+            kind=kind,
+            time=name.moment,
+            signed_by=_signer_of(verified),
+            decrypted=verified.predicate.decrypted,
+        )
+        return check, verified.sha256
 
 
 def _signer_of(statement: Statement[Any]) -> str:
-    """The first trusted key that signed it. Empty without trusted keys."""
+    """Return the id of the first trusted key that signed the attestation. Empty without trusted keys."""
     return next(iter(statement.signed_by), "")
 
 
 def _time_of(backup: StoredBackup, receipt: Receipt | None) -> datetime:
-    """The time of the data, or at least of the slot."""
+    """Return the time of the data from the receipt, or else the backup's slot."""
     return (receipt.taken if receipt else None) or backup.taken

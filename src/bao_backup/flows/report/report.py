@@ -1,4 +1,4 @@
-"""Reads the evidence of a cluster's stored and deleted backups, for the report to an auditor."""
+"""Builds the audit report from the evidence of a cluster's stored and deleted backups."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ _NO_RECORD = "it was deleted without a record"
 
 
 class _Past(NamedTuple):
-    """What records of the history say. A backup may be there several times, and may still be stored."""
+    """The contents of history records. A backup may appear several times, and may still be stored."""
 
     backups: list[ReportedBackup]
     discards: list[Release]
@@ -50,12 +50,12 @@ class _Past(NamedTuple):
 
 
 class ReportFlow:
-    """Makes the report about one cluster.
+    """Builds the report on one cluster.
 
     Args:
         store: where the backups are.
-        trusted: with any key here, only what one of them signed counts.
-        since: the report is about backups and statements from then on.
+        trusted: if not empty, only what one of these keys signed counts.
+        since: the start of the report period.
         now: the time of the report.
     """
 
@@ -67,41 +67,52 @@ class ReportFlow:
         self._examiner = Examiner(store, trusted, since, now, stored=True)
 
     def make(self, prefix: str, backups: Sequence[StoredBackup]) -> Report:
-        """Examine the backups below `prefix`, which are sorted, the newest first. Raises StorageError."""
+        """Build the report on the backups below `prefix`, which are newest first. Raises StorageError."""
         keys = [stored.key for stored in self._store.list(prefix)]
-        past = self._history(prefix, keys)
-        checked = {each.key for each in past.backups if each.findings}
-        by_key = {b.key: b for b in backups if self._examiner.concerns(b) or b.key in checked}
-        examined = concurrently(lambda key: self._examiner.examine(by_key[key]), list(by_key))
+        history = self._history(prefix, keys)
+        checked_keys = {backup.key for backup in history.backups if backup.findings}
+        relevant = {
+            backup.key: backup
+            for backup in backups
+            if self._examiner.concerns(backup) or backup.key in checked_keys
+        }
+        examined = concurrently(lambda key: self._examiner.examine(relevant[key]), list(relevant))
         stored = {key: backup for key, (backup, _) in examined.items()}
-        deleted = _with_history(stored, {backup.key for backup in backups}, past.backups)
-        listed = [each for each in deleted if each.taken >= self._since or each.findings]
-        known = [*stored.values(), *listed]
-        releases, invalid = self._releases(prefix, keys)
-        rejected = (*(each for _, some in examined.values() for each in some), *invalid, *past.rejected)
-        for_gaps = {each.key: each for each in (*self._last_before(backups), *stored.values(), *deleted)}
+        deleted = _with_history(stored, {backup.key for backup in backups}, history.backups)
+        deleted_in_period = [backup for backup in deleted if backup.taken >= self._since or backup.findings]
+        reported = [*stored.values(), *deleted_in_period]
+        releases, invalid_releases = self._releases(prefix, keys)
+        rejected = [attestation for _, rejections in examined.values() for attestation in rejections]
+        rejected += invalid_releases
+        rejected += history.rejected
+        unique_releases = dict.fromkeys((*releases, *history.discards))
+        rpo_backups = {
+            backup.key: backup for backup in (*self._last_before(backups), *stored.values(), *deleted)
+        }
         return Report(
             location=self._store.location,
             prefix=prefix,
             since=self._since,
             until=self._now,
             trusted_keys=tuple(key.key_id for key in self._trusted),
-            totals=totals(known, self._since),
-            recovery_point=measure_recovery_point(list(for_gaps.values()), self._since, self._now),
-            recovery_time=recovery_time(known),
+            totals=totals(reported, self._since),
+            recovery_point=measure_recovery_point(list(rpo_backups.values()), self._since, self._now),
+            recovery_time=recovery_time(reported),
             backups=tuple(stored.values()),
             rejected=tuple(dict.fromkeys(rejected)),
             older=len(backups) - len(stored),
             holds=tuple(hold for backup in backups for hold in holds_of(self._store, backup, self._now)),
-            releases=tuple(
-                sorted(dict.fromkeys((*releases, *past.discards)), key=lambda each: each.time, reverse=True)
-            ),
-            deleted=tuple(listed),
+            releases=tuple(sorted(unique_releases, key=lambda release: release.time, reverse=True)),
+            deleted=tuple(deleted_in_period),
         )
 
     def _releases(self, prefix: str, keys: Iterable[str]) -> tuple[list[Release], list[RejectedStatement]]:
-        """What people accepted and unpinned, the newest first. These statements outlive their backups."""
-        releases, rejected = [], []
+        """Read the period's `accepted` and `unpinned` attestations, newest first, and list the rejected.
+
+        These attestations outlive their backups.
+        """
+        releases = []
+        rejected = []
         for name in reversed(named_statements(keys, RELEASES)):
             if name.moment >= self._since and name.backup.rpartition("/")[0] == prefix:
                 try:
@@ -111,39 +122,43 @@ class ReportFlow:
         return releases, rejected
 
     def _last_before(self, backups: Sequence[StoredBackup]) -> tuple[ReportedBackup, ...]:
-        """The last good backup before the report's time: the first gap may begin there."""
+        """Return the last good backup before the report period, if any: the first gap may start there."""
         for backup in good_backups(backups):
-            if backup.taken < self._since and (reported := self._examiner.examine(backup)[0]).good:
-                return (reported,)
+            if backup.taken < self._since:
+                reported, _ = self._examiner.examine(backup)
+                if reported.good:
+                    return (reported,)
         return ()
 
     def _history(self, prefix: str, keys: Iterable[str]) -> _Past:
-        """Read the records of the report's time.
+        """Read the history records that were written during the report period.
 
-        Earlier ones hold nothing of it, not even the start of the first gap: a backup stays until the next.
+        Earlier records are irrelevant, even for the start of the first gap: a backup is kept until the next
+        one exists.
         """
         names = {key: parse_history_key(key, prefix) for key in keys}
-        first = self._since.replace(microsecond=0)
-        wanted = {key: name for key, name in names.items() if name and name.moment >= first}
-        past = _Past([], [], [])
-        for each in concurrently(lambda key: self._record(wanted[key]), list(wanted)).values():
-            past.backups.extend(each.backups)
-            past.discards.extend(each.discards)
-            past.rejected.extend(each.rejected)
-        return past
+        period_start = self._since.replace(microsecond=0)
+        in_period = {key: name for key, name in names.items() if name and name.moment >= period_start}
+        history = _Past([], [], [])
+        for record in concurrently(lambda key: self._record(in_period[key]), list(in_period)).values():
+            history.backups.extend(record.backups)
+            history.discards.extend(record.discards)
+            history.rejected.extend(record.rejected)
+        return history
 
     def _record(self, name: HistoryName) -> _Past:
-        past = _Past([], [], [])
+        history = _Past([], [], [])
         try:
             record = read_record(self._store, name)
         except UNREADABLE as error:
-            past.rejected.append(RejectedStatement(key=history_key(name), why=error.why))
-            return past
+            history.rejected.append(RejectedStatement(key=history_key(name), why=error.why))
+            return history
         for entry in record.backups:
-            self._add_entry(past, entry, name)
-        return past
+            self._add_entry(history, entry, name)
+        return history
 
     def _add_entry(self, past: _Past, entry: Entry, record: HistoryName) -> None:
+        """Evaluate the backup in one history entry, and add the result to `history`."""
         objects = EntryObjects(entry)
         examiner = Examiner(objects, self._trusted, self._since, self._now, stored=False)
         for backup in catalogue(objects.list(record.prefix), record.prefix):
@@ -155,7 +170,7 @@ class ReportFlow:
                 if reported.findings:
                     past.backups.append(replace(reported, good=False, why=_NO_RECORD, sha256=""))
             elif self._trusted and not entry.objects:
-                continue  # what a killed run left claims nothing
+                continue  # the leftover of a killed run: it has no attestation to reject
             elif self._trusted and not reported.signed_by:
                 why = f"{backup.key.rpartition('/')[2]} in it: {reported.why}"
                 past.rejected.append(RejectedStatement(key=history_key(record), why=why))
@@ -164,26 +179,29 @@ class ReportFlow:
             self._add_discards(past, objects, backup)
 
     def _add_discards(self, past: _Past, objects: Readable, backup: StoredBackup) -> None:
-        """As for `accept` and `unpin`, an unsigned one is shown as a claim. It changes no number."""
+        """Add the backup's `discarded` attestations to `history`.
+
+        As with `accept` and `unpin`, an unsigned one is shown as a claim. It affects no totals.
+        """
         for name in named_statements(backup.attestations, {AttestationKind.DISCARDED}):
             try:
                 try:
-                    statement = read_statement(objects, name, DiscardedBackup, self._trusted)
+                    attestation = read_statement(objects, name, DiscardedBackup, self._trusted)
                 except UntrustedBackupError:
-                    statement = read_statement(objects, name, DiscardedBackup)
+                    attestation = read_statement(objects, name, DiscardedBackup)
             except UNREADABLE as error:
                 past.rejected.append(RejectedStatement(key=attestation_key(*name), why=error.why))
                 continue
-            said = statement.predicate
+            discarded = attestation.predicate
             past.discards.append(
                 Release(
                     kind=AttestationKind.DISCARDED,
                     backup=backup.key,
-                    time=said.time,
-                    by=said.by,
-                    reason=said.reason,
-                    ended=(f"{said.damage}: {said.message}",),
-                    signed_by=next(iter(statement.signed_by), ""),
+                    time=discarded.time,
+                    by=discarded.by,
+                    reason=discarded.reason,
+                    ended=(f"{discarded.damage}: {discarded.message}",),
+                    signed_by=next(iter(attestation.signed_by), ""),
                 )
             )
 
@@ -191,19 +209,19 @@ class ReportFlow:
 def _with_history(
     stored: dict[str, ReportedBackup], there: set[str], past: Iterable[ReportedBackup]
 ) -> list[ReportedBackup]:
-    """Add the history's checks to the `stored` backups. Returns the backups that are not `there` any more."""
+    """Merge the history's checks into `stored` in place, and return the deleted backups, newest first."""
     deleted: dict[str, ReportedBackup] = {}
-    for each in sorted(past, key=_precedence):
-        if each.key in stored:
-            stored[each.key] = merged(stored[each.key], each)
-        elif each.key in deleted:
-            deleted[each.key] = merged(deleted[each.key], each)
-        elif each.key not in there:
-            deleted[each.key] = each
-    return sorted(deleted.values(), key=lambda each: (each.taken, each.key), reverse=True)
+    for backup in sorted(past, key=_precedence):
+        if backup.key in stored:
+            stored[backup.key] = merged(stored[backup.key], backup)
+        elif backup.key in deleted:
+            deleted[backup.key] = merged(deleted[backup.key], backup)
+        elif backup.key not in there:
+            deleted[backup.key] = backup
+    return sorted(deleted.values(), key=lambda backup: (backup.taken, backup.key), reverse=True)
 
 
 def _precedence(backup: ReportedBackup) -> tuple[bool, ...]:
-    """Which of several records describes a backup: one with a receipt; there, damage before success."""
-    damaged = not backup.good and not all(each.passed for each in backup.findings)
+    """Rank the records of one backup: those with a receipt first, and among them damaged before good."""
+    damaged = not backup.good and not all(check.passed for check in backup.findings)
     return not backup.sha256, not damaged, not backup.good

@@ -1,4 +1,6 @@
-"""What holds retention back, and its end: pins, marks of losses and forks, `accept` and `unpin`.
+"""Applies retention to a store: plans and executes prunes, and sets and releases holds.
 
-Never deletes a backup. Start with `read`.
+The rules are in `core.retention`. Only `prune` and `discard` delete backups, and a prune never deletes one
+because of names and times alone. Start with `plan`, then `prune`. `pins` and `continuity` create holds,
+`holds` reads them, and `release` clears them.
 """

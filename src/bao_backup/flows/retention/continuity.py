@@ -1,9 +1,8 @@
-"""Compares a backup that arrives in a target with its predecessors there. Runs and copies both ask here.
+"""Compares a new backup or copy with its predecessors in a target, and marks it if it shrank or forked.
 
-Marks a run's new backup if it has shrunk or forked, until somebody accepts that.
-
-Somebody may have deleted a mount, or a restored copy of the cluster may write to its target. Such a backup is
-good, but retention must not drop the others, which still hold what it lacks.
+Somebody may have deleted a mount, or a restored clone of the cluster may write to its target. Such a backup
+is good, but until a user accepts it, retention must not drop the others, which still have the missing data.
+Backup runs use `InventoryWatch`, and copies go through `copy_continuity`.
 """
 
 from __future__ import annotations
@@ -55,7 +54,7 @@ from bao_backup.flows.retention.holds import known_breaks
 from bao_backup.flows.storage.read import read_receipt
 from bao_backup.ports import Store
 
-#: How many predecessors a backup is compared with at most, where their own runs compared nothing.
+#: The maximum number of predecessors to compare with, if their own runs made no comparison.
 _MAX_PREDECESSORS = 5
 #: How many receipts are read to find them: another cluster may share the folder, and be backed up more often.
 _MAX_RECEIPTS = 50
@@ -67,7 +66,7 @@ class Comparison(NamedTuple):
 
     shrunk: ShrunkBackup | None = None
     forked: ForkedBackup | None = None
-    #: For its receipt: the smaller losses, which may add up.
+    #: The peaks for its receipt, which track smaller losses that may add up.
     peaks: tuple[Peak, ...] = ()
 
     @property
@@ -83,12 +82,13 @@ def compare_with_predecessors(
     percent: int,
     trusted: Sequence[PublicKey] = (),
 ) -> Comparison:
-    """Look for a fork, and for a mount that lost more than `percent`, at once or since its peak.
+    """Check for a fork, and for a mount that lost more than `percent`, in one step or since its peak.
 
     `backups` are those of the cluster in `store`, newest first. Writes nothing. Raises StorageError.
     """
     name = parse_key(receipt.key, receipt.key.rpartition("/")[0])
-    now, taken = receipt.finished, receipt.taken
+    now = receipt.finished
+    taken = receipt.taken
     if name is None or name.kind in KINDS_BY_NAME or now is None or taken is None:
         return Comparison()
     # No stream starts before its slot, so a later slot is no predecessor.
@@ -97,17 +97,23 @@ def compare_with_predecessors(
         for backup in good_backups(backups)
         if backup.taken <= max(name.taken, taken) and plain_key(backup.key) != plain_key(receipt.key)
     ]
-    # A long outage leaves many relayed ones, and each was compared with the one before it.
-    surplus = {backup.key for backup in [b for b in earlier if b.relayed][_MAX_PREDECESSORS:]}
-    predecessors = _Predecessors(store, receipt, taken, [b for b in earlier if b.key not in surplus], trusted)
+    # A long outage leaves many relayed backups, and each was already compared with its predecessor.
+    relayed = [backup for backup in earlier if backup.relayed]
+    surplus_keys = {backup.key for backup in relayed[_MAX_PREDECESSORS:]}
+    candidates = [backup for backup in earlier if backup.key not in surplus_keys]
+    predecessors = _Predecessors(store, receipt, taken, candidates, trusted)
 
     def with_cause(mark: ShrunkBackup, before: Receipt) -> ShrunkBackup:
-        undone = _last_restore(store, next(b for b in earlier if b.key == before.key), trusted)
+        """Add the restore that caused the loss to the mark, if there is one."""
+        previous = next(backup for backup in earlier if backup.key == before.key)
+        undone = _last_restore(store, previous, trusted)
         if undone is None or not is_caused_by(mark, undone, receipt, percent):
             return mark
         return replace(mark, restore=PastRestore(time=undone.time, restored=undone.restored))
 
-    comparison, index_compared, loss_compared = Comparison(), False, False
+    comparison = Comparison()
+    index_compared = False
+    loss_compared = False
     for before in predecessors:
         if not index_compared and is_certainly_earlier(before, receipt):
             if has_forked(before, receipt):
@@ -115,7 +121,8 @@ def compare_with_predecessors(
             index_compared = before.compared or comparison.forked is not None
         if not loss_compared:
             shrunk, peaks = _find_loss(before, receipt, percent, now)
-            shrunk = shrunk and with_cause(shrunk, before)
+            if shrunk is not None:
+                shrunk = with_cause(shrunk, before)
             comparison = comparison._replace(shrunk=shrunk, peaks=peaks)
             loss_compared = before.compared or shrunk is not None
         if index_compared and loss_compared:
@@ -138,13 +145,13 @@ def compare_pair(before: Receipt, after: Receipt, percent: int) -> Comparison:
 def write_mark(
     store: Store, key: str, sha256: str, mark: Mark, signing_key: SigningKey | None = None
 ) -> None:
-    """Store the mark beside the backup `key`. Raises StorageError."""
+    """Store the mark next to the backup `key`. Raises StorageError."""
     with suppress(ObjectExistsError):  # another start of the same run marked it
         attest(store, break_of(key, mark).kind, key, sha256, mark, signing_key)
 
 
 class _Predecessors:
-    """The receipts of the earlier backups that count, by the start of their streams, the latest first.
+    """Iterates over the receipts of the earlier backups that count, by stream start, newest first.
 
     They are read on demand: usually one is enough.
     """
@@ -162,28 +169,29 @@ class _Predecessors:
         self._taken = taken
         self._earlier = earlier[:_MAX_RECEIPTS]
         self._trusted = trusted
-        #: How many count, apart from relayed ones.
+        #: How many of the receipts read so far count, excluding relayed ones.
         self.found = 0
-        #: The newest one that does not count: of another cluster, adopted or moved. It can still show a
-        #: break where none counts, as after the servers were initialised anew.
+        #: The newest receipt that does not count: of another cluster, adopted or moved. It can still reveal a
+        #: break if none counts, as after the servers were reinitialised.
         self.doubtful: Receipt | None = None
 
     def __iter__(self) -> Iterator[Receipt]:
-        waiting: list[tuple[datetime, Receipt]] = []
+        pending: list[tuple[datetime, Receipt]] = []
         for backup in self._earlier:
-            # A stream starts before its object is stored. Otherwise a retried slot may be the later one.
-            while waiting and backup.modified < waiting[-1][0]:
-                yield waiting.pop()[1]
+            # A retried slot may be newer than its key suggests. But a stream starts before its object is
+            # stored, so a pending receipt that started after this backup was stored is certainly newer.
+            while pending and backup.modified < pending[-1][0]:
+                yield pending.pop()[1]
             if self.found == _MAX_PREDECESSORS:
                 break
             if (before := self._read(backup)) is not None:
-                waiting.insert(0, (before.taken or backup.taken, before))
-                waiting.sort(key=lambda entry: entry[0])
-        while waiting:
-            yield waiting.pop()[1]
+                pending.insert(0, (before.taken or backup.taken, before))
+                pending.sort(key=lambda entry: entry[0])
+        while pending:
+            yield pending.pop()[1]
 
     def _read(self, backup: StoredBackup) -> Receipt | None:
-        """The receipt, if the backup counts and its stream did not start later."""
+        """Return the backup's receipt, if the backup counts and did not start after the new one."""
         try:
             receipt = read_receipt(self._store, backup.key)
             if self._trusted:
@@ -196,17 +204,18 @@ class _Predecessors:
             self.doubtful = self.doubtful or receipt
             return None
         if backup.relayed:
-            # It may show a break, but must hide none: the comparison goes on to the one before it.
+            # It may reveal a break, but must not hide one: the comparison continues with its predecessor.
             return replace(receipt, compared=False)
         self.found += 1
         return receipt
 
 
 def _last_restore(store: Store, backup: StoredBackup, trusted: Sequence[PublicKey]) -> UndoneBackup | None:
-    """The last restore while this was the newest backup. None without a statement that counts."""
-    for name in named_statements(backup.attestations, {AttestationKind.UNDONE})[-1:]:
+    """Return the last restore made while this backup was the newest. None without a valid attestation."""
+    names = named_statements(backup.attestations, {AttestationKind.UNDONE})
+    if names:
         with suppress(ObjectNotFoundError, ObjectArchivedError, VerificationError):
-            return read_statement(store, name, UndoneBackup, trusted).predicate
+            return read_statement(store, names[-1], UndoneBackup, trusted).predicate
     return None
 
 
@@ -219,17 +228,17 @@ def _fork_mark(before: Receipt, after: Receipt, now: datetime) -> ForkedBackup:
 def _find_loss(
     before: Receipt, after: Receipt, percent: int, now: datetime
 ) -> tuple[ShrunkBackup | None, tuple[Peak, ...]]:
-    """The mark of a loss if there is one, and the peaks that the backup is below."""
+    """Return the `shrunk` mark, if `after` lost enough data, and the peaks to carry in its receipt."""
     peaks = follow_peaks(before.peaks, before.inventory, before.key, after.inventory, now)
-    at_once = lost_areas(before.inventory, after.inventory, percent)
-    lost = outermost((*at_once, *lost_since(peaks, after.inventory, percent)))
+    sudden_losses = lost_areas(before.inventory, after.inventory, percent)
+    lost = outermost((*sudden_losses, *lost_since(peaks, after.inventory, percent)))
     if not lost:
         return None, peaks
-    previous = before.key if at_once else next(peak.key for peak in peaks if peak.name == lost[0].name)
-    # The mark stands for this loss from now on, and so does its acceptance.
-    marked = tuple(f"{area.name}/" for area in lost)
-    others = tuple(peak for peak in peaks if not _overlaps(f"{peak.name}/", marked))
-    return ShrunkBackup(time=now, previous=previous, areas=lost, tool=_TOOL), others
+    previous = before.key if sudden_losses else next(peak.key for peak in peaks if peak.name == lost[0].name)
+    # From now on the mark, or its acceptance, records this loss, so its peaks are dropped.
+    marked_prefixes = tuple(f"{area.name}/" for area in lost)
+    remaining_peaks = tuple(peak for peak in peaks if not _overlaps(f"{peak.name}/", marked_prefixes))
+    return ShrunkBackup(time=now, previous=previous, areas=lost, tool=_TOOL), remaining_peaks
 
 
 def _overlaps(name: str, others: Iterable[str]) -> bool:
@@ -255,27 +264,27 @@ class InventoryWatch:
         self._signing_key = signing_key
         #: What the new backup lost.
         self.lost: tuple[AreaChange, ...] = ()
-        #: The key of the last backup that held it.
+        #: The key of the last backup that had the lost data.
         self.previous = ""
         #: The restore that probably caused the loss.
         self.restore: PastRestore | None = None
-        #: Why it was not compared. Empty: it was.
+        #: Why the comparison failed. Empty if it succeeded.
         self.fault = ""
         #: The cluster's backups at the comparison. None: they could not be listed.
         self.backups: tuple[StoredBackup, ...] | None = None
 
     def describe_loss(self, settings: RunSettings, key: str, credentials: str) -> tuple[str, ...]:
-        """Each loss of the new backup `key`, and the commands that show and accept it."""
+        """Return warnings for the losses in the new backup `key`, with commands to list and accept them."""
         if not self.lost:
             return ()
-        where = [
+        options = [
             "--target",
             format_target_url(settings.target),
             "--cluster",
             f"{settings.namespace}/{settings.name}",
             *(["--credentials", credentials] if credentials else []),
         ]
-        command = f"bao-backup secrets list {join(where)} {short_name(self.previous)} --raw --unseal-keys -"
+        command = f"bao-backup secrets list {join(options)} {short_name(self.previous)} --raw --unseal-keys -"
         losses = (area.loss_in_words for area in self.lost)
         accept = f"bao-backup accept {short_name(key)}"
         hold = f"retention keeps all older backups until you accept this loss with {accept}"
@@ -287,31 +296,35 @@ class InventoryWatch:
         return tuple(SHRUNK + line for line in lines)
 
     def compare(self, receipt: Receipt) -> Receipt:
-        """Mark the backup if it has shrunk or forked. Returns the receipt, which notes that it was compared.
+        """Mark the backup if it has shrunk or forked. Returns the receipt with `compared` and `peaks` set.
 
-        Call this before the receipt is written: a run that is killed in between leaves no backup that counts
-        without its mark. A fault does not raise. Then the next run compares with an older backup, too.
+        Call this before the receipt is written, so that a run killed in between leaves no backup that counts
+        without its mark. A failure does not raise: the next run then compares with an older backup, too.
         """
-        self.lost, self.fault, self.backups = (), "", None
-        found = Comparison()
+        self.lost = ()
+        self.fault = ""
+        self.backups = None
+        comparison = Comparison()
         try:
             self.backups = catalogue(self._store.list(self._prefix), self._prefix)
-            found = compare_with_predecessors(
+            comparison = compare_with_predecessors(
                 self._store, receipt, self.backups, self._percent, self._trusted
             )
-            for mark in self._new_marks(receipt.key, found.marks, self.backups):
+            for mark in self._new_marks(receipt.key, comparison.marks, self.backups):
                 write_mark(self._store, receipt.key, receipt.sha256, mark, self._signing_key)
                 if isinstance(mark, ShrunkBackup):
-                    self.lost, self.previous, self.restore = mark.areas, mark.previous, mark.restore
+                    self.lost = mark.areas
+                    self.previous = mark.previous
+                    self.restore = mark.restore
         except Exception as error:  # noqa: BLE001 - a defect here must not fail the backup
-            known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
-            self.fault = f"cannot compare with the previous backup: {known.why}"
-        return replace(receipt, compared=not self.fault, peaks=found.peaks)
+            cause = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("compare", error)
+            self.fault = f"cannot compare with the previous backup: {cause.why}"
+        return replace(receipt, compared=not self.fault, peaks=comparison.peaks)
 
     def _new_marks(self, key: str, marks: Sequence[Mark], backups: Sequence[StoredBackup]) -> list[Mark]:
-        """The marks without those of events that another backup is marked for, or that were accepted."""
+        """Filter out the marks for events that are already marked on another backup, or were accepted."""
         if not marks:
             return []
         others = (backup for backup in backups if backup.key != key)
-        known = known_breaks(self._store, self._prefix, others, self._trusted)
-        return [mark for mark in marks if not is_explained(break_of(key, mark), known, self._percent)]
+        breaks = known_breaks(self._store, self._prefix, others, self._trusted)
+        return [mark for mark in marks if not is_explained(break_of(key, mark), breaks, self._percent)]

@@ -26,16 +26,16 @@ from bao_backup.ports import Reporter, Store
 
 
 class Arrivals:
-    """Follows the copies that arrive in one target during one run.
+    """Checks the copies that arrive in one target during a run for losses and forks, and marks them.
 
     Args:
         store: the target.
         prefix: the cluster's folder.
-        backups: what it holds so far, newest first.
+        backups: the target's current backups, newest first.
         percent: the share of its entries that a mount may lose.
-        trusted: with any key here, only what one of them signed counts.
-        reporter: of the run.
-        authority: another target whose acceptances count here: the primary one.
+        trusted: if not empty, only what one of these keys signed counts.
+        reporter: receives the run's messages.
+        authority: the primary target, if its acceptances also count in this one.
     """
 
     def __init__(
@@ -56,30 +56,34 @@ class Arrivals:
         self._trusted = trusted
         self._reporter = reporter
         self._authority = authority
-        #: The marks that came or were written during this run.
+        #: The breaks whose marks were copied or written during this run.
         self._new_breaks: list[Break] = []
 
     def missing_marks(self, receipt: Receipt) -> list[Mark]:
-        """The marks that this backup needs here: none for an event that is marked or accepted already.
+        """Return the marks that this backup needs here, except for events already marked or accepted.
 
         Raises StorageError.
         """
         try:
-            found = compare_with_predecessors(
+            comparison = compare_with_predecessors(
                 self._store, receipt, self._backups, self._percent, self._trusted
             )
         except ObjectArchivedError as error:  # retention keeps a backup whose receipt it cannot read
             self._reporter.report(f"{receipt.key} was not compared with the previous backup: {error.why}")
             return []
-        return self._unexplained(receipt.key, found.marks)
+        return self._unexplained(receipt.key, comparison.marks)
 
     def admit(self, copy: StoredBackup, receipt: Receipt, marks: Iterable[Break]) -> None:
-        """Judge a copy that has all but its `receipt`, and brought these marks along. Raises StorageError."""
+        """Compare a new copy with its neighbours, write the missing marks, and add it to the backups.
+
+        Call this when everything but its `receipt` is stored. `copied_breaks` are the breaks whose marks were
+        copied with it. Raises StorageError.
+        """
         self._new_breaks += marks
         self._mark(receipt, self.missing_marks(receipt))
         if (successor := self._successor_of(copy, receipt)) is not None:
-            found = compare_pair(receipt, successor, self._percent)
-            self._mark(successor, self._unexplained(successor.key, found.marks))
+            comparison = compare_pair(receipt, successor, self._percent)
+            self._mark(successor, self._unexplained(successor.key, comparison.marks))
         arrived = replace(
             copy, key=receipt.key, size=receipt.size, shrunk=False, forked=False, attestations=()
         )
@@ -87,9 +91,10 @@ class Arrivals:
         self._backups = sorted((arrived, *others), key=age_order, reverse=True)
 
     def _successor_of(self, copy: StoredBackup, receipt: Receipt) -> Receipt | None:
-        """The next backup of the same cluster, if it was here first, and so was never compared with this one.
+        """Return the receipt of the cluster's next backup, if that was in the target before this run.
 
-        That is the primary target's first backup after an outage, or after it was emptied.
+        Such a backup was never compared with the copy. It is the primary target's first backup after an
+        outage, or after it was emptied.
         """
         later = [backup for backup in good_backups(self._backups) if backup.taken > copy.taken]
         if not later or later[-1].key not in self._were_there or copy.kind in KINDS_BY_NAME:
@@ -103,8 +108,8 @@ class Arrivals:
         return successor if successor.cluster.id == receipt.cluster.id and not receipt.moved else None
 
     def _unexplained(self, key: str, marks: Sequence[Mark]) -> list[Mark]:
-        known = [*self._earlier_breaks, *self._new_breaks] if marks else []
-        return [mark for mark in marks if not is_explained(break_of(key, mark), known, self._percent)]
+        breaks = [*self._earlier_breaks, *self._new_breaks] if marks else []
+        return [mark for mark in marks if not is_explained(break_of(key, mark), breaks, self._percent)]
 
     def _mark(self, receipt: Receipt, marks: Iterable[Mark]) -> None:
         for mark in marks:
@@ -113,9 +118,9 @@ class Arrivals:
 
     @cached_property
     def _earlier_breaks(self) -> list[Break]:
-        known = known_breaks(self._store, self._prefix, self._backups, self._trusted)
+        breaks = known_breaks(self._store, self._prefix, self._backups, self._trusted)
         if self._authority is not None:
-            known += (
-                accepted.what for accepted in acceptances_in(self._authority, self._prefix, self._trusted)
+            breaks += (
+                acceptance.what for acceptance in acceptances_in(self._authority, self._prefix, self._trusted)
             )
-        return known
+        return breaks

@@ -1,7 +1,7 @@
-"""Removes one bad backup from a target, and leaves the trace of that in the history.
+"""Deletes one bad backup from a target, and records that in the history.
 
-The body goes first. So a lock refuses before anything has changed, and a full disk has room for the trace.
-After a crash the backup counts as lost, and the next `discard` finishes the work.
+The snapshot is deleted first, so that a lock fails the command before anything has changed, and a full disk
+has room for the record. After a crash the backup counts as lost, and the next `discard` finishes the work.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from bao_backup.ports import Store
 def refuse_if_held(
     backup: StoredBackup, backups: Sequence[StoredBackup], receipt: Receipt | None, now: datetime
 ) -> None:
-    """Raise ConfigurationError or ObjectLockedError if anything but its damage keeps the backup."""
+    """Raise ConfigurationError or ObjectLockedError if the backup has a lock, or a hold besides damage."""
     doing = f"discard {backup.key}"
     if backup.pinned_until is not None and backup.pinned_until > now:
         hint = f"run bao-backup unpin {short_name(backup.key)} first"
@@ -68,7 +68,7 @@ def refuse_if_last_good(backup: StoredBackup, backups: Sequence[StoredBackup]) -
 
 
 def find_body(store: Store, key: str) -> Stored | None:
-    """The backup's object. None if it is gone. Raises StorageError."""
+    """Return the metadata of the backup's snapshot object, or None if it is gone. Raises StorageError."""
     try:
         return store.head(key)
     except ObjectNotFoundError:
@@ -86,13 +86,15 @@ def discard(
     evidence_days: int,
     warn: Callable[[str], None],
 ) -> None:
-    """Delete the backup, unless it was pinned or replaced since it was `judged`. Raises as `refuse_if_held`.
+    """Delete the backup, unless it was pinned or replaced since it was checked.
 
-    After any other StorageError, whatever is left still shows the damage.
+    `checked` is the snapshot's metadata at that check, or None if it was missing. Raises like
+    `check_not_held`. After any other StorageError, the remaining objects still show the damage.
     """
-    doing, folder = f"discard {store.location}/{key}", key.rpartition("/")[0]
+    doing = f"discard {store.location}/{key}"
+    folder = key.rpartition("/")[0]
     backups = catalogue(store.list(folder), folder)
-    backup = next((each for each in backups if each.key == key), None)
+    backup = next((candidate for candidate in backups if candidate.key == key), None)
     if backup is None or find_body(store, key) != judged:
         raise ObjectChangedError(doing, "the backup was replaced or deleted after it was checked")
     refuse_if_held(backup, backups, receipt, trace.time)
@@ -100,8 +102,8 @@ def discard(
     if errors:
         raise errors[0]
     kind = AttestationKind.DISCARDED
-    statement = encode_attestation(kind, key, receipt.sha256 if receipt else "", trace, signing_key)
-    objects = {**entry.objects, attestation_key("", kind, trace.time): statement.decode()}
+    attestation = encode_attestation(kind, key, receipt.sha256 if receipt else "", trace, signing_key)
+    objects = {**entry.objects, attestation_key("", kind, trace.time): attestation.decode()}
     if judged is not None:
         store.delete(key)
         check_deleted(store, key)
@@ -114,6 +116,6 @@ def discard(
         warn(f"reports will not show that it was discarded: {error.why}")
     store.delete(receipt_key(key))
     releases = {attestation_key(*name) for name in named_statements(backup.attestations, RELEASES)}
-    for each in sorted(set(backup.attestations) - releases):
+    for companion_key in sorted(set(backup.attestations) - releases):
         with suppress(ObjectLockedError):  # without its backup it counts for nothing, and a prune deletes it
-            delete_mark(store, each)
+            delete_mark(store, companion_key)

@@ -1,7 +1,4 @@
-"""Reads what holds retention back, and what people released.
-
-Reads which losses and forks a target has marked, and which ones people have accepted there.
-"""
+"""Reads a target's holds (pins, marks and damage), and the releases by which users cleared them."""
 
 from __future__ import annotations
 
@@ -50,7 +47,7 @@ _UNREADABLE = "its record cannot be read"
 
 
 def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[Hold]:
-    """The holds of this backup. Reads nothing for a backup without any. Raises StorageError."""
+    """Yield the holds on this backup. Sends no request if it has none. Raises StorageError."""
     for name in named_statements(backup.attestations, {PINNED, *MARKS}):
         if name.what != PINNED or name.moment > now:
             with suppress(ObjectNotFoundError):  # released since the LIST
@@ -69,7 +66,10 @@ def holds_of(store: Readable, backup: StoredBackup, now: datetime) -> Iterator[H
 
 
 def read_mark(store: Readable, name: AttestationName) -> Hold:
-    """A pin, or the mark of a loss or a fork. It holds by its name, whatever it says. Raises StorageError."""
+    """Read a pin, or a `shrunk` or `forked` mark, as a hold. Raises StorageError.
+
+    The key alone makes it a hold, even if the content is unreadable.
+    """
     if name.what == PINNED:
         try:
             body = read_small(store, attestation_key(*name), MAXIMUM_ATTESTATION_SIZE)
@@ -87,7 +87,7 @@ def read_mark(store: Readable, name: AttestationName) -> Hold:
 
 
 def read_break(store: Readable, name: AttestationName) -> Mark | None:
-    """What the mark of a loss or a fork says. None if it cannot be read. Raises StorageError."""
+    """Read the predicate of a `shrunk` or `forked` mark. None if invalid or archived. Raises StorageError."""
     try:
         if name.what == AttestationKind.FORKED:
             return read_statement(store, name, ForkedBackup).predicate
@@ -97,38 +97,39 @@ def read_break(store: Readable, name: AttestationName) -> Mark | None:
 
 
 def describe_fork(store: Readable, backups: Iterable[StoredBackup]) -> str:
-    """Both sides of the newest fork that nobody has accepted. Empty if there is none, which reads nothing."""
+    """Describe both sides of the newest unaccepted fork. Returns "" without a request if there is none."""
     forked = next((backup for backup in backups if backup.forked), None)
     if forked is None:
         return ""
     *_, name = named_statements(forked.attestations, {AttestationKind.FORKED})
     try:
         sides = read_mark(store, name).reason
-    except StorageError:  # the mark holds by its name, so people must hear of it anyway
+    except StorageError:  # the key alone makes it a hold, so report it anyway
         sides = _UNREADABLE
     return f"{describe_mark(forked)}: {sides}"
 
 
 def describe_loss(store: Readable, backups: Iterable[StoredBackup]) -> str:
-    """The newest loss that nobody has accepted. Empty if there is none, which reads nothing.
+    """Describe the newest unaccepted loss. Returns "" without a request if there is none.
 
-    One that a restore caused comes last: it must not hide one that nobody can explain.
+    A loss that a restore caused has the lowest priority: it must not hide an unexplained one.
     """
-    explained = ""
+    explained_loss = ""
     for backup in (backup for backup in backups if backup.shrunk):
         *_, name = named_statements(backup.attestations, {AttestationKind.SHRUNK})
-        loss, mark = f"{backup.key.rpartition('/')[2]} has shrunk", None
-        with suppress(StorageError):  # the mark holds by its name, so people must hear of it anyway
+        loss = f"{backup.key.rpartition('/')[2]} has shrunk"
+        mark = None
+        with suppress(StorageError):  # the key alone makes it a hold, so report it anyway
             mark = read_break(store, name)
         if not isinstance(mark, ShrunkBackup):
             return loss
-        more = f", and {len(mark.areas) - 1} more" if mark.areas[1:] else ""
-        what = f" ({mark.areas[0].loss_in_words}{more})" if mark.areas else ""
-        loss += f" since {mark.previous.rpartition('/')[2]}{what}"
+        more = f", and {len(mark.areas) - 1} more" if len(mark.areas) > 1 else ""
+        details = f" ({mark.areas[0].loss_in_words}{more})" if mark.areas else ""
+        loss += f" since {mark.previous.rpartition('/')[2]}{details}"
         if mark.restore is None:
             return loss
-        explained = explained or f"{loss}; {describe_restore(mark.restore)}"
-    return explained
+        explained_loss = explained_loss or f"{loss}; {describe_restore(mark.restore)}"
+    return explained_loss
 
 
 def _damage(store: Readable, name: AttestationName) -> Hold:
@@ -140,9 +141,9 @@ def _damage(store: Readable, name: AttestationName) -> Hold:
 
 
 def read_release(store: Readable, name: AttestationName, trusted: Sequence[PublicKey]) -> Release:
-    """An `accepted` or `unpinned`, also an unsigned one: the deletion has happened either way.
+    """Read an `accepted` or `unpinned` attestation, even an unsigned one: its marks are gone either way.
 
-    Raises VerificationError if it is invalid, or if its marks are still there; StorageError.
+    Raises VerificationError if it is invalid or its marks still exist, and StorageError.
     """
     released = read_statement(store, name, ReleasedBackup).predicate
     if still_there(store, marks_of(name, released)):
@@ -164,21 +165,28 @@ def read_release(store: Readable, name: AttestationName, trusted: Sequence[Publi
 
 
 def marks_of(name: AttestationName, released: ReleasedBackup) -> list[EndedMark]:
-    """The marks that a release may end: those of its own backup and kind. Anybody may have written it."""
+    """Return the marks listed in a release that belong to its own backup and kind.
+
+    Any others are ignored, since anybody may have written the release.
+    """
     marks = [replace(mark, key=moved_to(folder_of(name.backup), mark.key)) for mark in released.marks]
-    own = named_statements((mark.key for mark in marks), RELEASES[name.what])
-    keys = {attestation_key(*each) for each in own if plain_key(each.backup) == plain_key(name.backup)}
-    # A copy that encrypts takes releases along, unchanged.
-    return [replace(mark, key=beside(name.backup, mark.key)) for mark in marks if mark.key in keys]
+    mark_names = named_statements((mark.key for mark in marks), RELEASES[name.what])
+    allowed_keys = {
+        attestation_key(*mark_name)
+        for mark_name in mark_names
+        if plain_key(mark_name.backup) == plain_key(name.backup)
+    }
+    # An encrypted copy keeps its original's releases unchanged, so their keys need translating.
+    return [replace(mark, key=beside(name.backup, mark.key)) for mark in marks if mark.key in allowed_keys]
 
 
 def still_there(store: Readable, marks: Iterable[EndedMark]) -> list[EndedMark]:
-    """Those of the marks that the store has, with the very same content."""
+    """Return the marks that still exist in the store, with identical content."""
     return [mark for mark in marks if digest_of(store, mark.key) == mark.sha256]
 
 
 def digest_of(store: Readable, key: str) -> str | None:
-    """The SHA-256 of a small object. None if there is none."""
+    """Return the SHA-256 of a small object, or None if it does not exist."""
     try:
         return sha256(read_small(store, key, MAXIMUM_ATTESTATION_SIZE)).hexdigest()
     except ObjectNotFoundError:
@@ -186,7 +194,7 @@ def digest_of(store: Readable, key: str) -> str | None:
 
 
 class Acceptance(NamedTuple):
-    """A break that a person has accepted."""
+    """A break that a user has accepted."""
 
     what: Break
     by: str
@@ -194,7 +202,10 @@ class Acceptance(NamedTuple):
 
 
 def breaks_of(store: Readable, backup: StoredBackup) -> Iterator[Break]:
-    """What the backup's marks stand for. Reads nothing for a backup without any. Raises StorageError."""
+    """Yield the breaks that the backup's marks record.
+
+    Sends no request without marks. Raises StorageError.
+    """
     for name in named_statements(backup.attestations, MARKS):
         with suppress(ObjectNotFoundError):  # accepted since the LIST
             mark = read_break(store, name)
@@ -202,9 +213,10 @@ def breaks_of(store: Readable, backup: StoredBackup) -> Iterator[Break]:
 
 
 def acceptances_in(store: Readable, prefix: str, trusted: Sequence[PublicKey]) -> Iterator[Acceptance]:
-    """The acceptances in a cluster's folder, also of backups that were deleted since.
+    """Yield the acceptances in a cluster's folder, including those of deleted backups.
 
-    One counts only if its mark is gone, and with `trusted` keys only if it is signed. Raises StorageError.
+    An acceptance counts only if its mark is gone, and with `trusted` keys only if it is signed. Raises
+    StorageError.
     """
     keys = [stored.key for stored in store.list(prefix)]
     for name in named_statements(keys, {AttestationKind.ACCEPTED}):
@@ -214,18 +226,20 @@ def acceptances_in(store: Readable, prefix: str, trusted: Sequence[PublicKey]) -
             continue  # the hold stays, and each copy warns of it
         for mark in marks_of(name, released):
             if not still_there(store, [mark]):
-                (ended,) = named_statements([mark.key], MARKS)
-                what = Break(AttestationKind(ended.what), name.backup, mark.previous, mark.areas)
-                yield Acceptance(what, released.by, released.reason)
+                (mark_name,) = named_statements([mark.key], MARKS)
+                accepted_break = Break(
+                    AttestationKind(mark_name.what), name.backup, mark.previous, mark.areas
+                )
+                yield Acceptance(accepted_break, released.by, released.reason)
 
 
 def known_breaks(
     store: Readable, prefix: str, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey]
 ) -> list[Break]:
-    """What is marked on these backups, or accepted in their folder, and so needs no further mark.
+    """Return the breaks that need no new mark: those marked on these backups, or accepted in their folder.
 
-    A later backup meets the same break again if the marked one is damaged or does not count. Raises
+    A later backup detects the same break again if the marked one is damaged or does not count. Raises
     StorageError.
     """
-    marked = [found for backup in backups for found in breaks_of(store, backup)]
-    return [*marked, *(accepted.what for accepted in acceptances_in(store, prefix, trusted))]
+    marked = [marked_break for backup in backups for marked_break in breaks_of(store, backup)]
+    return [*marked, *(acceptance.what for acceptance in acceptances_in(store, prefix, trusted))]

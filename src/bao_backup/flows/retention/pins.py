@@ -1,6 +1,7 @@
-"""Pins a backup: retention does not delete it before the end of the pin, even if it has begun already.
+"""Pins backups, and exempts pinned backups from the store's lifecycle rules.
 
-Exempts a pinned backup from the store's lifecycle rules, and says if that is impossible.
+Retention does not delete a backup until its pin expires, even if a prune is already running. If a lifecycle
+rule may still delete it, the functions here return a warning.
 """
 
 from __future__ import annotations
@@ -24,7 +25,8 @@ from bao_backup.core.retention.holds import MARKS, PINNED, SPARE_PINS, expires, 
 from bao_backup.core.storage.facts import EXPIRY_TAG, UnknownFact
 from bao_backup.ports import Store
 
-#: The statements without which a backup would not count, would look better than it is, or would lose its pin.
+#: The attestations that must be exempted with a backup. Without them it would not count, would look better
+#: than it is, or would lose its pin.
 _STAYING = {AttestationKind.TAKEN, AttestationKind.DAMAGED, AttestationKind.RELAYED, PINNED, *MARKS}
 _UNREAD = {
     UnknownFact.NOT_PERMITTED: "these credentials lack permission to read them",
@@ -33,7 +35,7 @@ _UNREAD = {
 
 
 def pin_backup(store: Store, backup: StoredBackup, end: datetime, about: bytes) -> None:
-    """Write the pin beside the backup. `about` tells people who wrote it, and why.
+    """Write a pin next to the backup. `body` is its content: who pinned the backup, and why.
 
     Raises ConfigurationError for a backup without a receipt, ObjectNotFoundError if retention is deleting the
     backup at this moment, and StorageError.
@@ -45,7 +47,7 @@ def pin_backup(store: Store, backup: StoredBackup, end: datetime, about: bytes) 
     with suppress(ObjectExistsError):  # the same pin exists
         store.create(name, about)
     try:
-        # Retention deletes the receipt first, and looks for pins then. So one of the two sees the other.
+        # Retention deletes the receipt and then checks for pins, so in a race one side always sees the other.
         store.head(receipt_key(backup.key))
     except ObjectNotFoundError:
         _delete_if_orphaned(store, backup.key, name)
@@ -56,7 +58,7 @@ def pin_backup(store: Store, backup: StoredBackup, end: datetime, about: bytes) 
 
 
 def _delete_if_orphaned(store: Store, key: str, pin: str) -> None:
-    """Delete the pin of a backup that is gone. Otherwise it stays: it may be somebody else's, too."""
+    """Delete the pin if its backup is gone. Otherwise keep it: another user may have set the same pin."""
     try:
         store.head(key)
     except ObjectNotFoundError:
@@ -64,54 +66,55 @@ def _delete_if_orphaned(store: Store, key: str, pin: str) -> None:
 
 
 def exempt_pinned(store: Store, target: Target, backup: StoredBackup, until: datetime) -> str:
-    """Exempt a backup that was just pinned. Returns a warning if a rule may still delete it."""
+    """Exempt a newly pinned backup from lifecycle rules. Returns a warning if one may still delete it."""
     if not target.provider.facts.remote:
         return ""
-    unread = ""
+    unknown_reason = ""
     try:
-        known = store.describe().lifecycle
+        lifecycle = store.describe().lifecycle
     except StorageError as error:
-        known, unread = (), error.why
-    if isinstance(known, UnknownFact):
-        unread, known = _UNREAD[known], ()
-    rules = [each for each in known if expires(each, backup, until)]
-    if not (rules or unread or EXPIRY_TAG in target.tags):
+        lifecycle = ()
+        unknown_reason = error.why
+    if isinstance(lifecycle, UnknownFact):
+        unknown_reason = _UNREAD[lifecycle]
+        lifecycle = ()
+    rules = [rule for rule in lifecycle if expires(rule, backup, until)]
+    if not (rules or unknown_reason or EXPIRY_TAG in target.tags):
         return ""
-    exempt, failure = False, ""
+    is_exempt = False
+    failure = ""
     try:
-        exempt = _exempt(store, [*_objects_of(backup), pin_key(backup.key, until)], until)
+        is_exempt = _exempt(store, [*_objects_of(backup), pin_key(backup.key, until)], until)
     except StorageError as error:
         failure = f" (it was not exempted: {error.why})"
-    if rule := next((each for each in rules if failure or not spares(each, until)), None):
-        return f"{rule.words}, despite the pin{failure}; {SPARE_PINS}"
-    if unread and not exempt:
+    for rule in rules:
+        if failure or not spares(rule, until):
+            return f"{rule.words}, despite the pin{failure}; {SPARE_PINS}"
+    if unknown_reason and not is_exempt:
         return (
-            f"the store's lifecycle rules are unknown: {unread}. If one expires backups, the pin does not "
-            f"stop it{failure}; in that case: {SPARE_PINS}"
+            f"the store's lifecycle rules are unknown: {unknown_reason}. If one expires backups, the pin "
+            f"does not stop it{failure}; in that case: {SPARE_PINS}"
         )
-    return (
-        f"no lifecycle rule deletes the backup now, but a rule added later could{failure}" if failure else ""
-    )
+    if failure:
+        return f"no lifecycle rule deletes the backup now, but a rule added later could{failure}"
+    return ""
 
 
 def end_exemption(store: Store, target: Target, backup: StoredBackup) -> str:
-    """Let the store's rules expire the backup again. Returns a warning if its tags stay changed.
+    """Let lifecycle rules expire the backup again. Returns a warning if its tags cannot be reset.
 
-    A hold that stays needs no warning: the store refuses to delete the pin then.
+    An object hold that cannot be removed needs no warning: the store then refuses to delete the pin.
     """
     try:
         _exempt(store, _objects_of(backup), None)
     except StorageError as error:
-        return (
-            f"the backup is still exempt from lifecycle rules: {error.why}"
-            if EXPIRY_TAG in target.tags
-            else ""
-        )
+        if EXPIRY_TAG in target.tags:
+            return f"the backup is still exempt from lifecycle rules: {error.why}"
     return ""
 
 
 def exempt_if_pinned(store: Store, key: str, mark: str) -> str:
-    """Exempt a new mark of the backup `key`, if that is pinned. Returns a warning if that fails."""
+    """Exempt a new mark from lifecycle rules if its backup `key` is pinned. Returns a warning on failure."""
     folder = key.rpartition("/")[0]
     try:
         for backup in catalogue(store.list(folder), folder):
@@ -123,7 +126,7 @@ def exempt_if_pinned(store: Store, key: str, mark: str) -> str:
 
 
 def delete_mark(store: Store, mark: str) -> None:
-    """Delete a mark of a backup, also if a pin has exempted it by a hold. Raises StorageError."""
+    """Delete a mark, removing the object hold that a pin may have put on it. Raises StorageError."""
     try:
         store.delete(mark)
     except ObjectLockedError:
@@ -133,13 +136,16 @@ def delete_mark(store: Store, mark: str) -> None:
 
 
 def _objects_of(backup: StoredBackup) -> list[str]:
-    """The backup, and the objects that must stay with it."""
+    """Return the keys of the snapshot and of the objects that must stay with it."""
     names = named_statements(backup.attestations, _STAYING)
     return [backup.key, receipt_key(backup.key), *(attestation_key(*name) for name in names)]
 
 
 def _exempt(store: Store, keys: list[str], until: datetime | None) -> bool:
-    """Whether the first object, which is the backup, is exempt now."""
+    """Exempt the objects from lifecycle rules until the given time, or remove the exemption if it is None.
+
+    Returns the result of `Store.exempt` for the first key, which is the snapshot's.
+    """
     exempt = store.exempt(keys[0], until)
     for key in keys[1:]:
         with suppress(ObjectNotFoundError):

@@ -1,6 +1,6 @@
 """Plans retention, and reads the receipts that justify the deletions.
 
-Reads many receipts at once before retention deletes backups, and checks the deletions afterwards.
+It also has the checks around a prune: that the clocks agree before, and that a deleted object is gone after.
 """
 
 from __future__ import annotations
@@ -38,9 +38,9 @@ from bao_backup.ports import Clock, Store
 
 #: If the clocks differ by more than this, nothing is deleted: with a fast clock, every backup looks old.
 CLOCKS_AGREE = timedelta(minutes=1)
-#: Receipts in memory at the same time.
+#: The number of receipts that are read into memory together.
 BATCH = 500
-#: Bytes of receipts that are held, to be written back if a deletion fails. The others are read again.
+#: Receipts are cached up to this size, to be written back if a deletion fails. The others are read again.
 HELD = 8 * MIB
 
 
@@ -50,7 +50,7 @@ class JustifiedPlan(NamedTuple):
     plan: Plan
     #: The errors of receipts that could not be read, by backup.
     unread: dict[str, BaoBackupError]
-    #: The receipts of backups to delete, as far as they fit into `HELD`.
+    #: The receipts of the backups to delete, up to `MAX_CACHED_RECEIPT_BYTES`.
     receipts: dict[str, bytes]
 
 
@@ -67,44 +67,48 @@ def justified_plan(
     """Plan which of a cluster's backups to keep and to drop. Deletes nothing.
 
     Reads no receipt if nothing is to be dropped. Otherwise each backup that justifies a deletion, and each
-    one to delete, needs a valid receipt. The plan is repeated without the other backups. Without
+    one to delete, needs a valid receipt. If any has none, the plan is repeated without counting it. Without
     `cluster_id`, the newest receipt identifies the cluster. With `trusted` keys, one of them must have signed
     the receipt.
     """
     by_key = {backup.key: backup for backup in backups}
     doubts: dict[str, Doubt] = {}
-    unread: dict[str, BaoBackupError] = {}
-    read: set[str] = set()
-    held: dict[str, bytes] = {}
+    read_errors: dict[str, BaoBackupError] = {}
+    checked_keys: set[str] = set()
+    cached_receipts: dict[str, bytes] = {}
     plan = plan_retention(backups, policy, now)
-    while keys := [key for key in plan.evidence if key not in read][:BATCH]:
-        read.update(keys)
+    while keys := [key for key in plan.evidence if key not in checked_keys][:BATCH]:
+        checked_keys.update(keys)
         bodies, errors = read_receipts(store, keys, stop)
         if stop is not None:
             stop.raise_if_cancelled()
         dropped = {decision.backup.key for decision in plan.dropped}
-        unread |= _failures(errors, dropped)
-        _hold(held, {key: body for key, body in bodies.items() if body and key in dropped})
+        read_errors |= _failures(errors, dropped)
+        _hold(cached_receipts, {key: body for key, body in bodies.items() if body and key in dropped})
         receipts: list[Receipt] = []
         for key in keys:
-            found = _decoded(key, bodies.get(key), errors.get(key))
-            doubt = found if isinstance(found, Doubt) else None
-            if isinstance(found, Receipt):
-                cluster_id = cluster_id or ("" if found.moved else found.cluster.id)
-                adopted = policy.count_adopted
-                doubt = doubt_about(by_key[key], found, cluster_id=cluster_id, count_adopted=adopted)
-            if doubt is not None:
+            decoded = _decoded(key, bodies.get(key), errors.get(key))
+            if isinstance(decoded, Doubt):
+                doubts[key] = decoded
+                continue
+            if not cluster_id and not decoded.moved:
+                cluster_id = decoded.cluster.id
+            doubt = doubt_about(
+                by_key[key], decoded, cluster_id=cluster_id, count_adopted=policy.count_adopted
+            )
+            if doubt is None:
+                receipts.append(decoded)
+            else:
                 doubts[key] = doubt
-            elif isinstance(found, Receipt):
-                receipts.append(found)
         if trusted:
             doubts |= _unsigned(store, receipts, trusted)
         if not doubts.keys().isdisjoint(keys):
             plan = plan_retention(backups, policy, now, doubts)
-    return JustifiedPlan(plan, unread, held)
+    return JustifiedPlan(plan, read_errors, cached_receipts)
 
 
 def _hold(held: dict[str, bytes], more: Mapping[str, bytes]) -> None:
+    """Add the bodies to the cache, if they all fit."""
     if sum(map(len, (*held.values(), *more.values()))) <= HELD:
         held |= more
 
@@ -112,7 +116,7 @@ def _hold(held: dict[str, bytes], more: Mapping[str, bytes]) -> None:
 def _failures(
     errors: Mapping[str, BaoBackupError], dropped: Container[str]
 ) -> Iterator[tuple[str, BaoBackupError]]:
-    """The errors that are failures of retention. An archived receipt is one only if its backup should go."""
+    """Yield the read errors that fail retention. An archived receipt does only if its backup is dropped."""
     for key, error in errors.items():
         if not isinstance(error, ObjectArchivedError):
             yield key, error
@@ -122,10 +126,10 @@ def _failures(
 
 
 def _unsigned(store: Store, receipts: Sequence[Receipt], trusted: Sequence[PublicKey]) -> dict[str, Doubt]:
-    """The backups whose receipts no trusted key signed, by key."""
+    """Return a doubt for each backup whose signature is untrusted or unreadable, by key."""
     by_key = {receipt.key: receipt for receipt in receipts}
 
-    def doubt(key: str) -> Doubt | None:
+    def check_signature(key: str) -> Doubt | None:
         try:
             signer_of(store, by_key[key], trusted)
         except UntrustedBackupError as error:
@@ -134,11 +138,12 @@ def _unsigned(store: Store, receipts: Sequence[Receipt], trusted: Sequence[Publi
             return Doubt(why=f"its signature cannot be read now: {error.why}", keep=True)
         return None
 
-    found = concurrently(doubt, list(by_key))
-    return {key: each for key, each in found.items() if each is not None}
+    results = concurrently(check_signature, list(by_key))
+    return {key: doubt for key, doubt in results.items() if doubt is not None}
 
 
 def _decoded(key: str, body: bytes | None, error: BaoBackupError | None) -> Receipt | Doubt:
+    """Decode a receipt, or return a doubt if it is unreadable, missing or invalid."""
     if error is not None:
         return Doubt(why=f"its receipt cannot be read now: {error.why}", keep=True)
     if body is None:
@@ -161,8 +166,8 @@ def refuse_wrong_clock(offset: timedelta | None, whose: str) -> None:
     if offset is None or abs(offset) <= CLOCKS_AGREE:
         return
     direction = "behind" if offset < timedelta() else "ahead of"
-    apart = duration_in_words(abs(offset))
-    why = f"the {whose}'s clock is {apart} {direction} this machine's, so nothing was deleted"
+    skew = duration_in_words(abs(offset))
+    why = f"the {whose}'s clock is {skew} {direction} this machine's, so nothing was deleted"
     raise StorageClockError("apply the retention policy", why, hint="synchronise this machine's clock (NTP)")
 
 
@@ -191,10 +196,10 @@ def check_store_clock(store: Store, prefix: str, clock: Clock, number: int, *, r
 
 
 def store_clock_offset(store: Store, prefix: str, clock: Clock, number: int) -> timedelta:
-    """How far the store's clock is ahead of this machine's.
+    """Measure how far the store's clock is ahead of this machine's.
 
-    It writes a small object, looks at its time, and deletes it. A full store is asked for its time instead.
-    Raises StorageError if the time is unknown.
+    Writes a small probe object, reads its modification time, and deletes it. If the store is full, queries
+    its time instead. Raises StorageError if the time is unknown.
     """
     key, _ = probe_keys(prefix, number)
     before = clock.now()
@@ -202,9 +207,9 @@ def store_clock_offset(store: Store, prefix: str, clock: Clock, number: int) -> 
         store.create(key, b"written to compare clocks\n")
     except StorageFullError:
         before = clock.now()
-        if (theirs := store.now(prefix)) is None:
+        if (store_time := store.now(prefix)) is None:
             raise
-        return clock_offset(before, theirs, clock.now())
+        return clock_offset(before, store_time, clock.now())
     try:
         modified = store.head(key).modified
         after = clock.now()
@@ -217,13 +222,19 @@ def store_clock_offset(store: Store, prefix: str, clock: Clock, number: int) -> 
 def read_receipts(
     store: Store, keys: Sequence[str], stop: Cancellation | None
 ) -> tuple[dict[str, bytes | None], dict[str, BaoBackupError]]:
-    """The receipts of backups, by key, and the errors of those that could not be read.
+    """Read the backups' receipts concurrently. Returns their bodies and the read errors, each by key.
 
     A receipt is None if somebody has just deleted it.
     """
-    read = concurrently(lambda key: (stop.error() if stop else None) or _read(store, key), keys)
-    bodies = {key: body for key, body in read.items() if not isinstance(body, BaoBackupError)}
-    return bodies, {key: error for key, error in read.items() if isinstance(error, BaoBackupError)}
+
+    def read_unless_cancelled(key: str) -> bytes | BaoBackupError | None:
+        cancellation = stop.error() if stop else None
+        return cancellation or _read(store, key)
+
+    results = concurrently(read_unless_cancelled, keys)
+    bodies = {key: body for key, body in results.items() if not isinstance(body, BaoBackupError)}
+    errors = {key: error for key, error in results.items() if isinstance(error, BaoBackupError)}
+    return bodies, errors
 
 
 def check_deleted(store: Store, key: str) -> None:
@@ -243,6 +254,7 @@ def check_deleted(store: Store, key: str) -> None:
 
 
 def _read(store: Store, key: str) -> bytes | BaoBackupError | None:
+    """Return the bytes of a backup's receipt, None if it does not exist, or the error of a failed read."""
     body = bytearray()
     try:
         for chunk in store.get(receipt_key(key)):

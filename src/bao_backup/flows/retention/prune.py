@@ -1,8 +1,8 @@
-"""Carries out a retention plan: deletes backups, their receipts first, and keeps their evidence.
+"""Executes a retention plan: deletes backups, receipts first, and saves their evidence in the history.
 
-Deletes statements without a backup: a lock kept them longer, or somebody pinned it too late.
-
-Looks for changes since retention was planned: new pins, and damage to the newest good backup.
+Each batch checks for changes since the plan was made: new pins, and damage to the newest good backup.
+Afterwards, orphaned attestations are deleted. They remain if a lock outlasts their backup, or if a pin
+arrives too late.
 """
 
 from __future__ import annotations
@@ -43,25 +43,26 @@ from bao_backup.flows.retention.save_history import EvidenceKeeper
 from bao_backup.flows.storage.read import concurrently
 from bao_backup.ports import Store
 
-#: The size of a batch. If a prune is killed, the backups of the batches under way lose their receipts.
+#: The number of backups per batch. If a prune is killed, those in the running batches lose their receipts.
 BATCH = 50
-#: Each batch costs three listings. So after so many deletions without a failure, batches have this size.
-#: It still fits the short page of a listing.
-LARGE_AFTER, LARGE_BATCH = 500, 190
-#: The store answers the listings of one large batch while it deletes the other.
+#: Each batch costs three listings, so batches grow after this many deletions without a failure.
+LARGE_AFTER = 500
+#: A large batch still fits the short page of a listing.
+LARGE_BATCH = 190
+#: The store serves the listings of one large batch while it deletes the other.
 LARGE_AT_ONCE = 2
 
 
 class _Left(NamedTuple):
-    """Backups that still exist, each with the reason."""
+    """The backups that were not deleted, each with the reason."""
 
     errors: Mapping[str, BaoBackupError]
-    #: Locked until a known time, or pinned: that is no failure.
+    #: Locked until a known time, or pinned. These are not failures.
     locked: Mapping[str, BaoBackupError] = MappingProxyType({})
 
 
 def _ignore(_news: object) -> None:
-    """For callers that only need the outcome."""
+    """Do nothing: the default callback."""
 
 
 def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
@@ -90,28 +91,28 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
         stop: cancels the deletions; the next prune deletes the rest.
         on_failure: gets the error of each backup that could not be deleted.
         on_locked: gets an error for each backup that is locked until a known time. This is not a failure.
-        unread: errors of backups that are kept only because their receipts could not be read: failures, too.
+        unread: errors of backups kept only because their receipts are unreadable. They are failures.
         receipts: receipts that were read for the plan, by backup. The others are read here.
-        listed: the keys of the folder when the plan was made. None: it is listed again for leftovers.
+        listed: the folder's keys when the plan was made. If None, it is listed again to find orphans.
         batch: how many backups are deleted together, at first.
         evidence_days: how long the history keeps the evidence of the deleted backups.
-        warn: is told if evidence is lost.
+        warn: receives a warning if evidence is lost.
     """
-    keeper = EvidenceKeeper(store, plan, evidence_days, warn)
+    history = EvidenceKeeper(store, plan, evidence_days, warn)
     dropped: list[str] = []
     failed: list[str] = []
-    locked = 0
-    for key, unreadable in unread.items():
-        failed.append(f"{key}: {unreadable.why}")
-        on_failure(unreadable)
-    waiting = (decision.backup for decision in plan.dropped)
-    while batches := _next_batches(waiting, batch, large=not failed and len(dropped) >= LARGE_AFTER):
-        left = _drop_all(store, batches, plan, receipts, stop, keeper)
+    locked_count = 0
+    for key, read_error in unread.items():
+        failed.append(f"{key}: {read_error.why}")
+        on_failure(read_error)
+    pending = (decision.backup for decision in plan.dropped)
+    while batches := _next_batches(pending, batch, large=not failed and len(dropped) >= LARGE_AFTER):
+        undeleted = _drop_all(store, batches, plan, receipts, stop, history)
         for backup in chain.from_iterable(batches):
-            error = left.errors.get(backup.key)
-            if backup.key in left.locked:
-                on_locked(left.locked[backup.key])
-                locked += 1
+            error = undeleted.errors.get(backup.key)
+            if backup.key in undeleted.locked:
+                on_locked(undeleted.locked[backup.key])
+                locked_count += 1
             elif error is None:
                 dropped.append(backup.key)
             else:
@@ -119,9 +120,9 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
                 on_failure(error)
     if dropped:
         folder = dropped[0].rpartition("/")[0]
-        keeper.expire(folder, delete_orphaned_statements(store, folder, plan.made, listed))
+        history.expire(folder, delete_orphaned_statements(store, folder, plan.made, listed))
     return RetentionOutcome(
-        kept=len(plan.kept) + locked + len(failed) - len(unread),
+        kept=len(plan.kept) + locked_count + len(failed) - len(unread),
         dropped=tuple(dropped),
         failed=tuple(failed),
     )
@@ -129,7 +130,8 @@ def carry_out(  # noqa: PLR0913 - what the caller has read already is optional
 
 def _next_batches(waiting: Iterator[StoredBackup], size: int, *, large: bool) -> list[list[StoredBackup]]:
     sizes = [LARGE_BATCH] * LARGE_AT_ONCE if large else [size]
-    return [batch for each in sizes if (batch := list(islice(waiting, each)))]
+    batches = [list(islice(waiting, batch_size)) for batch_size in sizes]
+    return [batch for batch in batches if batch]
 
 
 def _drop_all(
@@ -140,13 +142,12 @@ def _drop_all(
     stop: Cancellation | None,
     keeper: EvidenceKeeper,
 ) -> _Left:
-    """As `_drop`, for all batches at the same time."""
+    """Delete the batches concurrently, and merge their results."""
     by_key = {batch[0].key: batch for batch in batches}
-    left = concurrently(
-        lambda key: _drop(store, by_key[key], plan, held, stop, keeper), list(by_key)
-    ).values()
-    errors = {key: error for each in left for key, error in each.errors.items()}
-    return _Left(errors, {key: error for each in left for key, error in each.locked.items()})
+    results = concurrently(lambda key: _drop(store, by_key[key], plan, held, stop, keeper), list(by_key))
+    errors = {key: error for result in results.values() for key, error in result.errors.items()}
+    locked = {key: error for result in results.values() for key, error in result.locked.items()}
+    return _Left(errors, locked)
 
 
 def _drop(
@@ -159,43 +160,49 @@ def _drop(
 ) -> _Left:
     """Delete the backups. Returns those that still exist, with the reason."""
     proven = [backup.key for backup in backups if backup.proven]
-    receipts, unread = read_receipts(store, [key for key in proven if key not in held], stop)
+    receipts, read_errors = read_receipts(store, [key for key in proven if key not in held], stop)
     receipts |= {key: held[key] for key in proven if key in held}
     locked = _still_locked(store, receipts, plan.made)
-    free = [backup for backup in backups if backup.key not in unread and backup.key not in locked]
-    entries, waiting = keeper.read([] if _ending(stop) else free, receipts)
-    if (ending := _ending(stop) or _change(store, plan)) is not None:
-        return _Left({backup.key: ending for backup in backups})
-    free = [backup for backup in free if backup.key in entries]
-    kept = store.delete_many([receipt_key(backup.key) for backup in free])
+    deletable = [backup for backup in backups if backup.key not in read_errors and backup.key not in locked]
+    entries, evidence_errors = keeper.read([] if _ending(stop) else deletable, receipts)
+    abort_error = _ending(stop) or _change(store, plan)
+    if abort_error is not None:
+        return _Left({backup.key: abort_error for backup in backups})
+    deletable = [backup for backup in deletable if backup.key in entries]
+    receipt_errors = store.delete_many([receipt_key(backup.key) for backup in deletable])
     pinned: Mapping[str, BaoBackupError] = {}
     try:
-        # `pin` looks for the receipt after it wrote the pin. So either it fails, or the pin is seen here.
-        without_receipt = [backup.key for backup in free if receipt_key(backup.key) not in kept]
+        # `pin` checks for the receipt after writing the pin. So either it fails, or the pin is seen here.
+        without_receipt = [
+            backup.key for backup in deletable if receipt_key(backup.key) not in receipt_errors
+        ]
         pinned = {
             key: ObjectLockedError(f"delete {store.location}/{key}", "the backup was just pinned")
             for key in find_pinned(store, without_receipt, plan.made)
         }
-        # Not earlier: where nothing may be deleted, each run would write the same backups again.
+        # Write the history only now: if deletions are denied, every run would save the same backups again.
         unwritten = keeper.write([entries[key] for key in without_receipt if key not in pinned])
-        refused = _delete_without_receipts(store, free, kept, pinned)
+        delete_errors = _delete_without_receipts(store, deletable, receipt_errors, pinned)
         keeper.write_late(unwritten)
-    except Exception as error:  # noqa: BLE001 - whatever it is, the receipts must come back
-        refused = dict.fromkeys((backup.key for backup in free), _known(error))
-    left = _restore_all(store, receipts, refused, stop)
-    timed = {
-        key: error for key, error in refused.items() if isinstance(error, ObjectLockedError) and error.until
+    except Exception as error:  # noqa: BLE001 - the receipts must be written back after any error
+        delete_errors = dict.fromkeys((backup.key for backup in deletable), _known(error))
+    undeleted = _restore_all(store, receipts, delete_errors, stop)
+    timed_locks = {
+        key: error
+        for key, error in delete_errors.items()
+        if isinstance(error, ObjectLockedError) and error.until
     }
-    whole = {key: error for key, error in {**pinned, **timed}.items() if left.get(key) is error}
-    errors = {key: error for key, error in left.items() if key not in whole}
-    return _Left({**unread, **waiting, **errors}, locked | whole)
+    # A pin or a timed lock is no failure, provided that the receipt was written back.
+    intact = {key: error for key, error in {**pinned, **timed_locks}.items() if undeleted.get(key) is error}
+    errors = {key: error for key, error in undeleted.items() if key not in intact}
+    return _Left({**read_errors, **evidence_errors, **errors}, locked | intact)
 
 
 def _change(store: Store, plan: Plan) -> BaoBackupError | None:
-    """Why the plan must not be carried out any further. None: nothing has changed."""
+    """Return an error if the plan's newest good backup is no longer good, or cannot be checked."""
     try:
         check_newest_kept(store, plan)
-    except Exception as error:  # noqa: BLE001 - whoever cannot look must not delete
+    except Exception as error:  # noqa: BLE001 - never delete if the check fails
         return _known(error)
     return None
 
@@ -210,30 +217,36 @@ def _delete_without_receipts(
     kept: Mapping[str, StorageError],
     pinned: Mapping[str, BaoBackupError],
 ) -> dict[str, BaoBackupError]:
-    """Delete backups and their statements, but not the pinned ones and those whose receipts were `kept`.
+    """Delete snapshots and attestations, except of pinned backups and those whose receipts remain.
 
     Returns the errors by backup.
     """
-    refused: dict[str, BaoBackupError] = dict(pinned)
-    refused |= {
+    errors: dict[str, BaoBackupError] = dict(pinned)
+    errors |= {
         backup.key: kept[receipt_key(backup.key)] for backup in backups if receipt_key(backup.key) in kept
     }
-    refused |= _delete_attestations(store, [backup for backup in backups if backup.key not in refused])
-    keys = [backup.key for backup in backups if backup.key not in refused]
-    refused |= _delete_bodies(store, keys)
-    refused |= _still_there(store, [key for key in keys if key not in refused])
-    return refused
+    errors |= _delete_attestations(store, [backup for backup in backups if backup.key not in errors])
+    keys = [backup.key for backup in backups if backup.key not in errors]
+    errors |= _delete_bodies(store, keys)
+    errors |= _still_there(store, [key for key in keys if key not in errors])
+    return errors
 
 
 def _delete_attestations(store: Store, backups: Sequence[StoredBackup]) -> dict[str, StorageError]:
-    """Delete the statements about the backups. Returns the errors by backup.
+    """Delete the backups' attestations, except releases. Returns the errors by backup.
 
-    A locked statement does not prevent the deletion of its backup. A later prune deletes it, and the
-    trace of `accept` and `unpin`.
+    A locked attestation does not prevent the deletion of its backup. A later prune deletes it, as well as the
+    `accepted` and `unpinned` attestations.
     """
-    backup_of = {key: backup.key for backup in backups for key in backup.attestations if not _is_release(key)}
-    kept = store.delete_many(list(backup_of)) if backup_of else {}
-    return {backup_of[key]: error for key, error in kept.items() if not isinstance(error, ObjectLockedError)}
+    backup_by_attestation = {
+        key: backup.key for backup in backups for key in backup.attestations if not _is_release(key)
+    }
+    errors = store.delete_many(list(backup_by_attestation)) if backup_by_attestation else {}
+    return {
+        backup_by_attestation[key]: error
+        for key, error in errors.items()
+        if not isinstance(error, ObjectLockedError)
+    }
 
 
 def _ending(stop: Cancellation | None) -> BaoBackupError | None:
@@ -243,7 +256,7 @@ def _ending(stop: Cancellation | None) -> BaoBackupError | None:
 def _still_locked(
     store: Store, receipts: Mapping[str, bytes | None], now: datetime | None
 ) -> dict[str, StorageError]:
-    """The backups that are locked according to their receipts."""
+    """Return an error for each backup that is still locked according to its receipt."""
     locked: dict[str, StorageError] = {}
     for key, body in receipts.items():
         until = locked_until(body) if body and now else None
@@ -254,32 +267,32 @@ def _still_locked(
 
 
 def _delete_bodies(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
-    """Delete the backups. Transient failures are tried once more: their receipts are deleted already."""
-    refused = dict(store.delete_many(keys))
-    again = [key for key, error in refused.items() if error.transient]
-    for key in again:
-        del refused[key]
-    return refused | dict(store.delete_many(again))
+    """Delete the snapshots. Transient failures are retried once, since the receipts are already deleted."""
+    errors = dict(store.delete_many(keys))
+    retry_keys = [key for key, error in errors.items() if error.transient]
+    for key in retry_keys:
+        del errors[key]
+    return errors | dict(store.delete_many(retry_keys))
 
 
 def _still_there(store: Store, keys: Sequence[str]) -> dict[str, StorageError]:
-    """The backups that still exist although the store reported their deletion.
+    """Return an error for each backup that still exists although the store reported its deletion.
 
-    One LIST finds them. Some stores list deleted objects for a while, so each found one is looked at.
+    One LIST finds them. Some stores list deleted objects for a while, so each is confirmed with a HEAD.
     """
     if not keys:
         return {}
     listed = {stored.key for stored in list_between(store, min(keys), max(keys))}
 
-    def look(key: str) -> StorageError | None:
+    def deletion_error(key: str) -> StorageError | None:
         try:
             check_deleted(store, key)
         except StorageError as error:
             return error
         return None
 
-    found = concurrently(look, [key for key in keys if key in listed])
-    return {key: error for key, error in found.items() if error is not None}
+    results = concurrently(deletion_error, [key for key in keys if key in listed])
+    return {key: error for key, error in results.items() if error is not None}
 
 
 def _restore_all(
@@ -295,21 +308,21 @@ def _restore_all(
     """
     failures: list[BaoBackupError] = []
 
-    def restore(key: str) -> BaoBackupError | None:
+    def write_back(key: str) -> BaoBackupError | None:
         if failures and _ending(stop) is not None:
             return _not_written_back(refused[key], failures[0])
         try:
             return refused[key] if _restore(store, key, receipts.get(key)) else None
-        except BaoBackupError as second:
-            failures.append(second)
-            return _not_written_back(refused[key], second)
+        except BaoBackupError as write_error:
+            failures.append(write_error)
+            return _not_written_back(refused[key], write_error)
 
-    restored = concurrently(restore, list(refused))
-    return {key: error for key, error in restored.items() if error is not None}
+    results = concurrently(write_back, list(refused))
+    return {key: error for key, error in results.items() if error is not None}
 
 
 def _restore(store: Store, key: str, receipt: bytes | None) -> bool:
-    """Write a receipt back. Returns False if the backup was deleted, and only the answer was lost."""
+    """Write a receipt back. Returns False if the backup was deleted, and only the response was lost."""
     try:
         store.head(key)
         if receipt is not None:
@@ -322,6 +335,7 @@ def _restore(store: Store, key: str, receipt: bytes | None) -> bool:
 
 
 def _not_written_back(error: BaoBackupError, second: BaoBackupError) -> BaoBackupError:
+    """Extend a deletion's error with the failure to write the receipt back."""
     why = f"{error.why}; restoring its receipt also failed: {second.why}"
     hint = "bao-backup verify writes a new receipt; without one, only maxAge drops the backup"
     return type(error)(error.doing, why, hint=hint, details=error.details)
@@ -334,39 +348,42 @@ def _is_release(key: str) -> bool:
 def delete_orphaned_statements(
     store: Store, folder: str, now: datetime | None, listed: AbstractSet[str] | None
 ) -> AbstractSet[str]:
-    """Delete them, but the trace of `accept` and `unpin` only when its time is over.
+    """Delete attestations whose backup is gone. Releases are kept until `RELEASE_RETENTION` has passed.
 
-    `listed` are the keys of an earlier listing. What they show is looked at again: a backup may have arrived.
-    Returns the keys that were listed, here or earlier.
+    `listed_keys` come from an earlier listing. Orphans among them are listed again, since their backup may
+    have arrived. Returns the folder's keys, from that listing or a new one.
     """
     with suppress(StorageError):  # the next prune tries again
         if listed is None:
             listed = {stored.key for stored in store.list(folder)}
             store.delete_many(list(_orphans(listed, now)))
-        elif before := _orphans(listed, now):
-            near = list_between(store, min(before.values()), max(before.values()))
-            store.delete_many([key for key in _orphans({each.key for each in near}, now) if key in before])
+        elif candidates := _orphans(listed, now):
+            relisted = list_between(store, min(candidates.values()), max(candidates.values()))
+            orphans = _orphans({stored.key for stored in relisted}, now)
+            store.delete_many([key for key in orphans if key in candidates])
     return listed or set()
 
 
 def _orphans(keys: AbstractSet[str], now: datetime | None) -> dict[str, str]:
-    """The key of each statement to delete, with that of its missing backup."""
+    """Map the key of each deletable orphaned attestation to the key of its missing backup."""
 
-    def has_ended(name: AttestationName) -> bool:
+    def is_expired(name: AttestationName) -> bool:
         return name.what not in RELEASES or (now is not None and now - name.moment > RELEASE_LASTS)
 
-    named = ((key, parse_attestation_key(key)) for key in keys)
-    return {key: name.backup for key, name in named if name and name.backup not in keys and has_ended(name)}
+    parsed = ((key, parse_attestation_key(key)) for key in keys)
+    return {key: name.backup for key, name in parsed if name and name.backup not in keys and is_expired(name)}
 
 
 def check_newest_kept(store: Store, plan: Plan) -> None:
     """Raise VerificationError if the newest good backup that the plan keeps is not good any more."""
-    newest = next((each.backup for each in plan.decisions if each.keep and each.counted), None)
+    newest = next(
+        (decision.backup for decision in plan.decisions if decision.keep and decision.counted), None
+    )
     if newest is None or any(backup.good for backup in _backups_between(store, newest.key, newest.key)):
         return
     # rclone lists by age, so a part of its listing can miss the backup.
     folder = newest.key.rpartition("/")[0]
-    if any(each.good and each.key == newest.key for each in catalogue(store.list(folder), folder)):
+    if any(backup.good and backup.key == newest.key for backup in catalogue(store.list(folder), folder)):
         return
     raise VerificationError(
         f"delete backups older than {newest.key}",
@@ -376,19 +393,23 @@ def check_newest_kept(store: Store, plan: Plan) -> None:
 
 
 def find_pinned(store: Store, keys: Sequence[str], now: datetime | None) -> set[str]:
-    """Which of these backups, all in one folder, are pinned beyond `now`. None: every pin counts.
+    """Return the keys, all in one folder, of backups pinned beyond `now`. Without `now`, every pin counts.
 
     Raises StorageError.
     """
     if not keys:
         return set()
-    found = _backups_between(store, min(keys), max(keys))
-    pinned = {b.key for b in found if b.pinned_until is not None and (now is None or b.pinned_until > now)}
+    backups = _backups_between(store, min(keys), max(keys))
+    pinned = {
+        backup.key
+        for backup in backups
+        if backup.pinned_until is not None and (now is None or backup.pinned_until > now)
+    }
     return pinned.intersection(keys)
 
 
 def list_between(store: Store, first: str, last: str) -> Iterator[Stored]:
-    """List the objects of a folder from the first key to the last one, with what is beside the last one.
+    """List a folder's objects from key `first` to key `last`, including the companion objects of `last`.
 
     Raises StorageError.
     """

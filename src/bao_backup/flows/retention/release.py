@@ -1,6 +1,8 @@
-"""Ends a hold, leaves a trace of that, and repeats it in a second target.
+"""Releases holds for `accept` and `unpin`, and propagates releases to other targets.
 
-Accepts a loss or a fork in every target that has marked it.
+A release writes an attestation with the user and the reason, and deletes the marks or pins.
+`accept_everywhere` does so in every target that marked the same event, and `copy` uses the `propagate_*`
+functions.
 """
 
 from __future__ import annotations
@@ -68,22 +70,25 @@ def release(
     signing_key: SigningKey | None = None,
     pruner: Callable[[], Store] | None = None,
 ) -> str:
-    """Record who ends the backup's marks of this kind and why, and delete them.
+    """Record who releases the backup's hold and why, then delete the marks or pins that `kind` clears.
 
-    Returns a warning if the store refuses the record: who may only delete can still end a hold, and a hold
-    must not keep a full disk full. `pruner` opens the store with the credentials that may delete, in case
-    those of `store` may not. Raises StorageError.
+    Returns a warning if the store rejects the record: a user with only delete permission can still release a
+    hold, and a hold must not keep a full disk full. `open_prune_store` opens the store with credentials that
+    may delete, in case those of `store` may not. Raises StorageError.
     """
     marks = []
     for name in named_statements(backup.attestations, RELEASES[kind]):
-        key, hold = attestation_key(*name), read_mark(store, name)
+        key = attestation_key(*name)
+        hold = read_mark(store, name)
         digest = ""
-        with suppress(ObjectArchivedError):  # an archived pin can end, too
+        with suppress(ObjectArchivedError):  # an archived pin can be released, too
             digest = digest_of(store, key) or ""
-        ended = EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}")
-        if name.what in MARKS and (found := read_break(store, name)):
-            ended = replace(ended, previous=found.previous, areas=break_of(backup.key, found).areas)
-        marks.append(ended)
+        cleared = EndedMark(key=key, sha256=digest, said=f"{hold.kind} {hold.words}")
+        if name.what in MARKS and (break_mark := read_break(store, name)):
+            cleared = replace(
+                cleared, previous=break_mark.previous, areas=break_of(backup.key, break_mark).areas
+            )
+        marks.append(cleared)
     released = ReleasedBackup(
         time=now, by=by, reason=reason, marks=tuple(marks), tool=f"bao-backup {__version__}"
     )
@@ -106,7 +111,7 @@ def _delete(store: Store, kind: AttestationKind, key: str) -> None:
     if kind is AttestationKind.ACCEPTED:
         delete_mark(store, key)
     else:
-        store.delete(key)  # a pin stays as long as its holds do
+        store.delete(key)  # a pin must stay while its object holds are in place
 
 
 def _record(
@@ -120,9 +125,9 @@ def _record(
         sha256 = read_receipt(store, backup.key).sha256
     except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
         sha256 = ""  # a hold outlasts the loss of the receipt
-    # Names have whole seconds, and an earlier release keeps its own.
-    taken = {name.moment for name in named_statements(backup.attestations, {kind})}
-    while released.time.replace(microsecond=0) in taken:
+    # Keys have a resolution of one second, so avoid those of earlier releases.
+    used_times = {name.moment for name in named_statements(backup.attestations, {kind})}
+    while released.time.replace(microsecond=0) in used_times:
         released = replace(released, time=released.time + timedelta(seconds=1))
     attest(store, kind, backup.key, sha256, released, key)
 
@@ -134,21 +139,23 @@ def pass_on_releases(
     trusted: Sequence[PublicKey],
     context: RunContext,
 ) -> Iterator[str]:
-    """Delete the marks in `second` that somebody ended in `source`. Yields a warning if that fails.
+    """Delete the marks in `destination` that a user released in `source`. Yields a warning per failure.
 
-    The first target may have deleted the backup since. A pin that only the second target has stays. With
-    `trusted` keys, one of them must have signed the release. Raises StorageError if the LIST fails.
+    The source may have deleted the backup since. A pin that only the destination has stays. With `trusted`
+    keys, one of them must have signed the release. Raises StorageError if the LIST fails.
     """
-    held = {plain_key(copy.key): copy.key for copy in copies if copy.marked or copy.pinned_until is not None}
-    if not held:
+    held_copies = {
+        plain_key(copy.key): copy.key for copy in copies if copy.marked or copy.pinned_until is not None
+    }
+    if not held_copies:
         return
-    listed = source.list(min(held).rpartition("/")[0])
+    listed = source.list(min(held_copies).rpartition("/")[0])
     for name in named_statements([stored.key for stored in listed], RELEASES):
-        if plain_key(name.backup) not in held:
+        if plain_key(name.backup) not in held_copies:
             continue
         context.cancellation.raise_if_cancelled()
         try:
-            if _pass_on(source, second, name, held[plain_key(name.backup)], trusted):
+            if _pass_on(source, second, name, held_copies[plain_key(name.backup)], trusted):
                 context.reporter.report(f"{name.backup} is {name.what} in {second.location}, too")
         except (StorageError, VerificationError) as error:
             yield _not_repeated(name.backup, AttestationKind(name.what), second, error.why)
@@ -163,21 +170,25 @@ def pass_on_acceptances(
     trusted: Sequence[PublicKey],
     context: RunContext,
 ) -> Iterator[str]:
-    """End the marks that `second` made by itself for what somebody has accepted in `source`.
+    """Release the marks that `destination` wrote itself for events that a user accepted in `source`.
 
     Yields a warning if that fails. Raises StorageError if a target cannot be read.
     """
     marked = [copy for copy in copies if copy.marked]
     acceptances = list(acceptances_in(source, prefix, trusted)) if marked else []
-    for copy in marked if acceptances else ():
+    if not acceptances:
+        return
+    accepted = [acceptance.what for acceptance in acceptances]
+    for copy in marked:
         context.cancellation.raise_if_cancelled()
-        breaks, accepted = list(breaks_of(second, copy)), [acceptance.what for acceptance in acceptances]
-        if not breaks or not all(is_explained(found, accepted, percent) for found in breaks):
+        breaks = list(breaks_of(second, copy))
+        if not breaks or not all(is_explained(marked_break, accepted, percent) for marked_break in breaks):
             continue
         *_, last = (acceptance for acceptance in acceptances if is_same_event(breaks[0], acceptance.what))
         try:
-            now, kind = context.clock.now(), AttestationKind.ACCEPTED
-            if warning := release(second, copy, kind, by=last.by, reason=last.reason, now=now):
+            now = context.clock.now()
+            warning = release(second, copy, AttestationKind.ACCEPTED, by=last.by, reason=last.reason, now=now)
+            if warning:
                 yield warning
         except StorageError as error:
             yield _not_repeated(copy.key, AttestationKind.ACCEPTED, second, error.why)
@@ -193,10 +204,11 @@ def _not_repeated(key: str, kind: AttestationKind, second: Store, why: str) -> s
 def _pass_on(
     source: Store, second: Store, name: AttestationName, copy: str, trusted: Sequence[PublicKey]
 ) -> bool:
+    """Copy one release to the destination, and delete its marks there. Returns False if it has none."""
     marks = marks_of(name, read_statement(source, name, ReleasedBackup).predicate)
     in_force = still_there(source, marks)
-    ended = still_there(second, (_beside(copy, mark) for mark in marks if mark not in in_force))
-    if not ended:
+    to_delete = still_there(second, (_beside(copy, mark) for mark in marks if mark not in in_force))
+    if not to_delete:
         return False
     signed = read_statement(source, name, ReleasedBackup, trusted).predicate
     if marks_of(name, signed) != marks:
@@ -204,9 +216,9 @@ def _pass_on(
             f"read {attestation_key(*name)}", "the attestation changed while it was being read"
         )
     _copy(source, second, attestation_key(*name), copy)
-    for mark in ended:
+    for mark in to_delete:
         second.delete(mark.key)
-        with suppress(ObjectNotFoundError):  # else somebody pinned it again, with the same end
+        with suppress(ObjectNotFoundError):  # it exists if a user pinned it again with the same expiry
             _copy(source, second, beside(name.backup, mark.key), copy)
     return True
 
@@ -221,13 +233,15 @@ def _copy(source: Store, second: Store, key: str, copy: str) -> None:
 
 
 def was_released(source: Readable, second: Readable, key: str, there: Sequence[str]) -> bool:
-    """Whether somebody ended this very mark in the second target, which has the statements `there`."""
+    """Whether a user released exactly this mark, `key` in the source, in the destination.
+
+    `destination_keys` are the keys of the destination's attestations.
+    """
     for name in named_statements(there, RELEASES):
         with suppress(VerificationError, ObjectNotFoundError):
             marks = marks_of(name, read_statement(second, name, ReleasedBackup).predicate)
-            if still_there(
-                source, (replace(mark, key=key) for mark in marks if mark.key == beside(name.backup, key))
-            ):
+            matching = (replace(mark, key=key) for mark in marks if mark.key == beside(name.backup, key))
+            if still_there(source, matching):
                 return True
     return False
 
@@ -241,15 +255,15 @@ class MarkedBackup(NamedTuple):
 
     @property
     def name(self) -> str:
-        """The last part of its key."""
+        """The backup's file name."""
         return self.backup.key.rpartition("/")[2]
 
 
 class Accepted(NamedTuple):
-    """What `accept` did."""
+    """The result of `accept`."""
 
     ended: list[MarkedBackup]
-    #: The marks that still stand: of other events, or in targets that refused.
+    #: The backups that are still marked: for other events, or in targets where the release failed.
     left: list[MarkedBackup]
     warnings: list[str]
 
@@ -265,11 +279,11 @@ def accept_everywhere(
     signing_key: SigningKey | None,
     pruner_of: Callable[[str], Callable[[], Store] | None],
 ) -> Accepted:
-    """End the marks on the backup `key`, and those that the same event left on other backups.
+    """Release the marks on the backup `key`, and those that the same event left on other backups.
 
-    `targets` has the store and the backups of each target, the primary one first. `pruner_of` gives the
-    `pruner` of `release` for a target. Raises ConfigurationError if no target has marked that backup, and
-    StorageError if the first one that has refuses.
+    `targets` has the store and the backups of each target, the primary one first. `prune_store_opener`
+    returns a target's `open_prune_store` for `release_hold`. Raises ConfigurationError if no target has
+    marked that backup, and StorageError if the first release fails.
     """
     marked = [
         MarkedBackup(target, store, backup)
@@ -277,18 +291,19 @@ def accept_everywhere(
         for backup in backups
         if backup.marked
     ]
-    named = [entry for entry in marked if plain_key(entry.backup.key) == plain_key(key)]
-    if not named:
+    requested = [entry for entry in marked if plain_key(entry.backup.key) == plain_key(key)]
+    if not requested:
         hint = f"marked: {', '.join(names_of(marked))}" if marked else "no backup is marked"
         raise ConfigurationError(f"accept {key}", "the backup is not marked as shrunk or forked", hint=hint)
-    events = [found for entry in named for found in breaks_of(entry.store, entry.backup)]
-    done = Accepted([], [], [])
-    for entry in (*named, *(entry for entry in marked if entry not in named)):
+    events = [event for entry in requested for event in breaks_of(entry.store, entry.backup)]
+    result = Accepted([], [], [])
+    others = [entry for entry in marked if entry not in requested]
+    for entry in (*requested, *others):
         try:
-            if entry not in named and not all(
-                is_explained(found, events, percent) for found in breaks_of(entry.store, entry.backup)
+            if entry not in requested and not all(
+                is_explained(event, events, percent) for event in breaks_of(entry.store, entry.backup)
             ):
-                done.left.append(entry)
+                result.left.append(entry)
                 continue
             kind = AttestationKind.ACCEPTED
             warning = release(
@@ -302,21 +317,22 @@ def accept_everywhere(
                 pruner=pruner_of(entry.target),
             )
         except StorageError as error:
-            if not done.ended:
+            if not result.ended:
                 raise
-            done.left.append(entry)
-            done.warnings.append(
+            result.left.append(entry)
+            result.warnings.append(
                 f"{entry.name} is still marked in the target {entry.target}: {error.why}; "
                 "run accept again with credentials that can delete the mark there"
             )
         else:
-            done.ended.append(entry)
-            done.warnings.extend(filter(None, [warning]))
-    return done
+            result.ended.append(entry)
+            if warning:
+                result.warnings.append(warning)
+    return result
 
 
 def names_of(marked: Sequence[MarkedBackup]) -> list[str]:
-    """Each backup once, by its name in the first target that has marked it."""
+    """Return each backup's file name once, as it is in the first target that has marked it."""
     names: dict[str, str] = {}
     for entry in marked:
         names.setdefault(plain_key(entry.backup.key), entry.name)

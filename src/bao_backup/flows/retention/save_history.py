@@ -1,4 +1,4 @@
-"""Keeps the evidence of the backups that one prune deletes, and deletes the history that is old enough."""
+"""Saves the receipts and attestations of pruned backups in the history, and deletes expired records."""
 
 from __future__ import annotations
 
@@ -15,10 +15,11 @@ from bao_backup.ports import Store
 
 
 class EvidenceKeeper:
-    """The history of one prune.
+    """Writes the history records of one prune.
 
-    After a transient error, the backup waits for the next prune. After any other, it is deleted without its
-    evidence, and `warn` is called: a missing right or a full disk must not stop retention.
+    After a transient error, the backup's deletion is deferred to the next prune. After any other, it is
+    deleted without a record, and `warn` is called: a missing permission or a full disk must not stop
+    retention.
     """
 
     def __init__(self, store: Store, plan: Plan, days: int, warn: Callable[[str], None]) -> None:
@@ -31,28 +32,29 @@ class EvidenceKeeper:
     def read(
         self, backups: Sequence[StoredBackup], receipts: Mapping[str, bytes | None]
     ) -> tuple[dict[str, Entry], dict[str, StorageError]]:
-        """The entries of the backups, and the errors of those that must wait."""
+        """Return the backups' history entries, and the transient errors of those to defer, by key."""
         by_key = {backup.key: backup for backup in backups}
         entries: dict[str, Entry] = {}
-        waiting: dict[str, StorageError] = {}
+        deferred: dict[str, StorageError] = {}
 
         def read(key: str) -> None:
-            if waiting:  # the store does not answer, and each attempt may take minutes
-                waiting[key] = waiting[next(iter(waiting.copy()))]
+            if deferred:  # the store is not responding, and each attempt may take minutes
+                first_failed_key = next(iter(deferred.copy()))
+                deferred[key] = deferred[first_failed_key]
                 return
             entry, errors = read_entry(self._store, by_key[key], receipts.get(key))
             if errors and errors[-1].transient:
-                waiting[key] = errors[-1]
+                deferred[key] = errors[-1]
                 return
             entries[key] = entry
             if errors:
                 self._lose(errors[0])
 
         concurrently(read, list(by_key))
-        return entries, waiting
+        return entries, deferred
 
     def write(self, entries: Sequence[Entry]) -> Sequence[Entry]:
-        """Write the entries before their backups are deleted. Returns those that found no space.
+        """Write the entries before their backups are deleted. Returns them unwritten if the store is full.
 
         Raises a transient StorageError.
         """
@@ -67,23 +69,23 @@ class EvidenceKeeper:
         return ()
 
     def write_late(self, entries: Sequence[Entry]) -> None:
-        """Write the entries into the space that their backups left."""
+        """Write the entries that did not fit earlier, now that the deletions have freed space."""
         try:
             self._write(entries)
         except StorageError as error:
             self._lose(error)
 
     def expire(self, folder: str, listed: Iterable[str]) -> None:
-        """Delete the records among `listed` that are old enough, by this clock and by the store's."""
+        """Delete the listed history records that have expired by both the local and the store's clock."""
         if self._plan.made is not None:
-            now = min(self._plan.made, max(each.backup.modified for each in self._plan.decisions))
+            now = min(self._plan.made, max(decision.backup.modified for decision in self._plan.decisions))
             if expired := expired_records(listed, folder, now, self._days):
                 with suppress(StorageError):  # the next prune tries again
                     self._store.delete_many(expired)
 
     def _write(self, entries: Sequence[Entry]) -> None:
         if entries:
-            now = self._plan.made or max(each.backup.modified for each in self._plan.decisions)
+            now = self._plan.made or max(decision.backup.modified for decision in self._plan.decisions)
             write_entries(self._store, entries, now, self._days)
 
     def _lose(self, error: StorageError) -> None:

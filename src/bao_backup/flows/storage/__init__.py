@@ -1,1 +1,4 @@
-"""Reads small objects from a store, for all other flows."""
+"""Helpers for reading from a store, shared by the other flows.
+
+Nothing here writes or deletes an object. Start with `read`.
+"""

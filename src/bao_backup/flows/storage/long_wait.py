@@ -1,4 +1,4 @@
-"""Says what a command waits for, once the wait is long enough to look like a hang."""
+"""Reports what a command is waiting for, once the wait is long enough to look like a hang."""
 
 from __future__ import annotations
 
@@ -14,16 +14,19 @@ MAX_SILENT_SECONDS = 2.0
 
 @contextmanager
 def announcing_wait(reporter: Reporter, describe: Callable[[], str]) -> Iterator[None]:
-    """Report "waiting for" what `describe` returns, if the block takes long. The block may be stuck."""
+    """Report "waiting for" plus the result of `describe` if the `with` block takes long.
+
+    Another thread reports it, since the block may be stuck.
+    """
     ended = threading.Event()
 
     def announce() -> None:
         if not ended.wait(MAX_SILENT_SECONDS):
             reporter.report(f"waiting for {describe()}")
 
-    call = Call(announce)
+    announcer = Call(announce)
     try:
         yield
     finally:
         ended.set()
-        call.has_ended()
+        announcer.has_ended()

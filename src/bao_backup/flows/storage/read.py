@@ -1,6 +1,6 @@
-"""Reads small objects and receipts, and compares a snapshot with its receipt.
+"""Reads receipts, small objects and snapshots from a store, and checks a snapshot against its receipt.
 
-Sends requests for many single objects, several at the same time.
+`map_concurrently` runs such requests for many keys in a thread pool.
 """
 
 from __future__ import annotations
@@ -26,33 +26,34 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.age import AGE_MAGIC, Tally, decrypt
 
-#: Held while JSON from a store is decoded, since several threads may read at once. msgspec prepares a type
-#: when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with 0.22.0).
+#: Held while JSON from a store is decoded, since several threads may read concurrently. msgspec prepares a
+#: type when it is first decoded, and crashes the process if another thread needs it meanwhile (seen with
+#: 0.22.0).
 DECODING = Lock()
 
 T = TypeVar("T")
-#: Requests that are under way at the same time.
+#: The maximum number of requests in flight.
 CONCURRENCY = 8
 
 
 class Readable(Protocol):
-    """The read methods of the port `Store`. A file on this machine also has them."""
+    """The read-only subset of the `Store` port. Local files implement it, too."""
 
     @property
     def location(self) -> str:
-        """As `Store.location`. Empty if the key is the complete location."""
+        """See `Store.location`. Empty if the key is the complete location."""
         ...
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """As of a Store."""
+        """See `Store.get`."""
         ...
 
     def head(self, key: str) -> Stored:
-        """As of a Store."""
+        """See `Store.head`."""
         ...
 
     def list(self, prefix: str) -> Iterator[Stored]:
-        """As of a Store."""
+        """See `Store.list`."""
         ...
 
 
@@ -64,7 +65,10 @@ def read_receipt(store: Readable, key: str) -> Receipt:
 
 
 def read_small(store: Readable, key: str, longest: int) -> bytes:
-    """Read an object of at most `longest` bytes. Of a larger one, return a part that is too long."""
+    """Read an object into memory, stopping as soon as it exceeds `max_bytes`.
+
+    The result is then longer than `max_bytes`, so that the caller can detect an oversized object.
+    """
     body = bytearray()
     for chunk in store.get(key):
         body += chunk
@@ -84,21 +88,25 @@ def stored_chunks(store: Readable, stored: Stored, context: RunContext) -> Itera
 
 
 def needs_identity(store: Readable, key: str, identities: Sequence[object]) -> bool:
-    """Whether the object is encrypted. Files and other tools' objects are read only for an identity."""
+    """Whether the object is encrypted, and needs an age identity.
+
+    For a backup, its key decides. A local file or a foreign object is checked for the age header, but only if
+    there are `identities`.
+    """
     if store.location and is_backup_key(key):
         return is_encrypted(key)
     return bool(identities) and read_small(store, key, len(AGE_MAGIC)).startswith(AGE_MAGIC)
 
 
 def snapshot_chunks(store: Readable, stored: Stored, identities: Sequence[object]) -> Iterator[bytes]:
-    """The bytes of a snapshot, decrypted if necessary, and not verified. Raises as `get` and `decrypt`."""
-    decrypts = needs_identity(store, stored.key, identities)
+    """Stream a snapshot, decrypted if necessary but not verified. Raises like `get` and `decrypt`."""
+    must_decrypt = needs_identity(store, stored.key, identities)
     chunks = store.get(stored.key, etag=stored.etag)
-    return decrypt(chunks, identities, stored.key) if decrypts else chunks
+    return decrypt(chunks, identities, stored.key) if must_decrypt else chunks
 
 
 def fed_chunks(chunks: Iterable[bytes], reader: ArchiveReader, piece: int = 0) -> Iterator[bytes]:
-    """Yield each chunk after `reader` has taken it, in pieces of at most `piece` bytes unless that is 0."""
+    """Feed the chunks to `reader` and yield them, split into `max_piece_bytes` pieces unless that is 0."""
     for chunk in chunks:
         step = piece or len(chunk) or 1
         for start in range(0, len(chunk), step):
@@ -108,9 +116,10 @@ def fed_chunks(chunks: Iterable[bytes], reader: ArchiveReader, piece: int = 0) -
 
 
 def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents:
-    """Read an object once, for a run that replaces or deletes it if it is wrong. Raises ArchiveError.
+    """Read and validate a stored snapshot in one attempt, and return its contents. Raises ArchiveError.
 
-    It gives no verdict on a backup: `reading.read_chunks` does.
+    This is for a run that replaces or deletes an invalid object. For a verdict on a backup, use
+    `flows.verify.reader`.
     """
     reader = ArchiveReader()
     try:
@@ -121,7 +130,7 @@ def read_whole(store: Readable, stored: Stored, context: RunContext) -> Contents
 
 
 def read_back(store: Readable, stored: Stored, context: RunContext) -> Fingerprint:
-    """As `read_whole`, for a plain or an encrypted backup. It needs no key."""
+    """Read an object back, and return its fingerprint. A plain one is validated; none is decrypted."""
     if not is_encrypted(stored.key):
         return stored_as(read_whole(store, stored, context))
     tally = Tally()
@@ -139,10 +148,10 @@ def compare(receipt: Receipt, contents: Contents | Fingerprint) -> None:
 
 
 def concurrently(act: Callable[[str], T], keys: Sequence[str]) -> dict[str, T]:
-    """The result of `act` for each key, several at the same time."""
+    """Call `function` for each key in a thread pool, and return the results by key."""
     if len(keys) < 2:
         return {key: act(key) for key in keys}
-    # Loaded late: most runs delete only one backup.
+    # Imported lazily: most runs delete only one backup.
     from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415
 
     with ThreadPoolExecutor(CONCURRENCY) as pool:

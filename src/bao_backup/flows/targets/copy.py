@@ -1,4 +1,4 @@
-"""Copies backups into another store, under the same keys: there they count, and can be verified, as here."""
+"""Copies backups to another store under the same keys, where they count and verify like the originals."""
 
 from __future__ import annotations
 
@@ -61,53 +61,53 @@ from bao_backup.flows.verify.verify import (
 )
 from bao_backup.ports import Store
 
-#: Statements about the stored bytes, and about how they came there. They do not hold for a copy.
+#: Attestations about the stored bytes and their origin. They do not apply to a copy.
 _OF_ONE_STORE: set[str] = {
     AttestationKind.VERIFIED,
     AttestationKind.DAMAGED,
     AttestationKind.FALLBACK,
     AttestationKind.RELAYED,
 }
-#: Statements that each store has of its own, once the backup is there: somebody may accept it in one of them.
+#: The kinds that are not added to an existing copy: a user may accept a mark in only one of the stores.
 _NOT_AGAIN = _OF_ONE_STORE | MARKS
 
 
 def _by_backup(copies: Iterable[StoredBackup]) -> dict[str, StoredBackup]:
-    """The good copies, by their keys without the suffix for encryption."""
+    """Index the good copies by their keys without the encryption suffix."""
     return {plain_key(copy.key): copy for copy in copies if copy.proven}
 
 
 def missing_statements(
     backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
 ) -> dict[str, tuple[str, ...]]:
-    """By the backup's key, the keys of pins and other statements that are newer than its good copy."""
-    there = _by_backup(copies)
-    late = {
-        backup.key: tuple(
-            name
-            for name in (*_without(sorted(backup.attestations), _NOT_AGAIN), *sorted(backup.unknown))
-            if beside(copy.key, name) not in (*copy.attestations, *copy.unknown)
-        )
-        for backup in backups
-        if backup.good and (copy := there.get(plain_key(backup.key)))
-    }
-    return {key: names for key, names in late.items() if names}
+    """Map each backup's key to the keys of its pins and attestations that its good copy is missing."""
+    good_copies = _by_backup(copies)
+    missing = {}
+    for backup in backups:
+        copy = good_copies.get(plain_key(backup.key))
+        if not backup.good or copy is None:
+            continue
+        expected = (*_without(sorted(backup.attestations), _NOT_AGAIN), *sorted(backup.unknown))
+        present = copy.attestations + copy.unknown
+        missing[backup.key] = tuple(key for key in expected if beside(copy.key, key) not in present)
+    return {backup_key: keys for backup_key, keys in missing.items() if keys}
 
 
 def _without(names: Iterable[str], kinds: Container[str]) -> Iterator[str]:
-    """The keys of the statements that are of none of these kinds."""
-    for name in names:
-        parsed = parse_attestation_key(name)
+    """Yield the attestation keys whose kind is not in `kinds`."""
+    for key in names:
+        parsed = parse_attestation_key(key)
         if parsed is not None and parsed.what not in kinds:
-            yield name
+            yield key
 
 
 def is_same_place(
     source: Store, copies: Store, backups: Sequence[StoredBackup], there: Sequence[StoredBackup]
 ) -> bool:
-    """Whether two stores are one, by what they list. Buckets of one name may be at different services.
+    """Whether the source and the destination are the same store, judging by location and listing.
 
-    Copies are younger than the backups, so they are equal only if they are the same objects.
+    The location is not enough: different services may have buckets of the same name. Copies are stored later
+    than their originals, so the listings are equal only if they show the same objects.
     """
     return source.location == copies.location and bool(backups) and tuple(backups) == tuple(there)
 
@@ -117,14 +117,14 @@ class CopyFlow:
 
     Args:
         source: where the backups are.
-        copies: the other store.
-        context: of the run.
-        trusted: with any key here, only a backup that one of them signed is copied.
-        limit: of the bandwidth to the other store.
+        destination: the store that receives the copies.
+        context: the run's context.
+        trusted: if not empty, only a backup that one of these keys signed is copied.
+        limit: the bandwidth limit for uploads to the destination.
         recorder: records damage of a backup in `source`.
         recipients: plain backups are encrypted to them. Encrypted ones are copied byte for byte.
-        arrivals: marks a copy that does not continue the backups in the other store.
-        decrypted: the keys of encrypted backups that are stored plain, with the identities of the context.
+        continuity: marks a copy that does not continue the backups in the destination.
+        decrypt_keys: the keys of encrypted backups to store in plaintext, using the context's identities.
     """
 
     def __init__(  # noqa: PLR0913 - the last ones are optional
@@ -150,7 +150,7 @@ class CopyFlow:
         self._recorder = recorder
 
     def sweep(self, prefix: str) -> None:
-        """Remove unfinished uploads of killed runs from the other store. A failure is only reported."""
+        """Remove unfinished uploads of killed runs from the destination. A failure is only reported."""
         try:
             self._copies.sweep(prefix)
         except (StorageError, InternalError) as error:
@@ -159,80 +159,87 @@ class CopyFlow:
     def changed(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
     ) -> Iterator[VerifiedBackup]:
-        """Yield a verdict for each backup that has another size than its good copy. The listings tell it."""
-        sizes = {copy.key: copy.size for copy in copies if copy.proven}
+        """Yield a failed verdict for each backup whose listed size differs from its good copy's."""
+        copy_sizes = {copy.key: copy.size for copy in copies if copy.proven}
         for backup in backups:
-            key, size = backup.key, sizes.get(backup.key, backup.size)
+            key = backup.key
+            size = copy_sizes.get(key, backup.size)
             if backup.good and size != backup.size and not self._encrypted_apart(backup, size):
                 why = f"the backup has {backup.size} bytes and its copy has {size}: one of them was modified"
                 hint = "run bao-backup verify in both targets, then copy the good one over the damaged one"
                 yield failed_verdict(key, StoredDiffersError(f"match {key} with its copy", why, hint=hint))
 
     def _encrypted_apart(self, backup: StoredBackup, size: int) -> bool:
-        """Whether both are as long as their receipts say, and hold one snapshot. No two encryptions agree."""
+        """Whether a backup and its copy are different encryptions of the same snapshot.
+
+        No two encryptions are identical, so the sizes may differ. Each must match its own receipt.
+        """
         if is_encrypted(backup.key):
             with suppress(ObjectNotFoundError, VerificationError):
-                ours, theirs = (read_receipt(each, backup.key) for each in (self._source, self._copies))
-                return (ours.size, theirs.size, ours.plain) == (backup.size, size, theirs.plain)
+                original = read_receipt(self._source, backup.key)
+                copy = read_receipt(self._copies, backup.key)
+                return original.size == backup.size and copy.size == size and original.plain == copy.plain
         return False
 
     def copy_all(self, backups: Sequence[StoredBackup]) -> Iterator[VerifiedBackup]:
-        """Yield a verdict for each backup, as `verdicts_of`, but none for one that retention has deleted."""
+        """Copy the backups, and yield a verdict for each, except those that retention deleted meanwhile."""
         for verified in verdicts_of(self._in_order(backups), self.copy):
             if verified.reason != ObjectNotFoundError.reason or self._has_receipt(verified.key):
                 yield verified
 
     def _in_order(self, backups: Sequence[StoredBackup]) -> Sequence[StoredBackup]:
-        """The newest first, since time may run out. Across a loss or a fork, the oldest first.
+        """Order the backups newest first, since time may run out, but oldest first across a loss or fork.
 
-        Then the mark is on the first backup after the break, and every later one finds its predecessor. A
-        fallback's marks stay there, so its backups always go oldest first.
+        The mark then lands on the first backup after the break, and every later one finds its predecessor. A
+        fallback's marks are not copied, so its backups always go oldest first.
         """
         if len(backups) < 2 or self._arrivals is None:
             return backups
         has_break = any(backup.marked or backup.taken_by_fallback for backup in backups)
-        with suppress(StorageError, VerificationError):  # its copy meets the error again, and reports it
-            has_break = has_break or bool(
-                self._arrivals.missing_marks(read_receipt(self._source, backups[0].key))
-            )
+        if not has_break:
+            with suppress(StorageError, VerificationError):  # copying it fails again, and reports the error
+                newest = read_receipt(self._source, backups[0].key)
+                has_break = bool(self._arrivals.missing_marks(newest))
         return backups[::-1] if has_break else backups
 
     def copy_statements(
         self, late: Mapping[str, Iterable[str]], copies: Iterable[StoredBackup] = ()
     ) -> Iterator[VerifiedBackup]:
-        """Copy what `missing_statements` found, but no pin that somebody ended among the `copies`.
+        """Copy what `missing_attestations` found, except pins that a user released on the `copies`.
 
         Yields a verdict only for a backup with a failure.
         """
-        there = _by_backup(copies)
+        good_copies = _by_backup(copies)
         for key, names in late.items():
             self._context.cancellation.raise_if_cancelled()
-            copy = there.get(plain_key(key))
+            copy = good_copies.get(plain_key(key))
+            copy_key = copy.key if copy else key
+            existing_keys = copy.attestations if copy else ()
             try:
                 for name in names:
                     with suppress(ObjectNotFoundError):  # deleted since the LIST
-                        if not was_released(
-                            self._source, self._copies, name, copy.attestations if copy else ()
-                        ):
-                            self._copy_statement(name, copy.key if copy else key)
+                        if not was_released(self._source, self._copies, name, existing_keys):
+                            self._copy_statement(name, copy_key)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
 
     def copy_damage(
         self, backups: Iterable[StoredBackup], copies: Iterable[StoredBackup]
     ) -> Iterator[VerifiedBackup]:
-        """Record for good copies what `prove` or a drill found in their originals. Yields their verdicts.
+        """Mark good copies with the damage that `prove` or a drill found in their originals.
 
-        Wrong bytes concern one store only. Any other damage is in the snapshot, and so in each copy of it.
+        Yields their verdicts. Corrupt bytes affect only one store. Any other damage is in the snapshot, and
+        so in every copy of it.
         """
-        there = _by_backup(copies)
-        for key in (backup.key for backup in backups if backup.damaged and plain_key(backup.key) in there):
+        good_copies = _by_backup(copies)
+        for backup in backups:
+            key = backup.key
+            if not backup.damaged or plain_key(key) not in good_copies:
+                continue
             self._context.cancellation.raise_if_cancelled()
             try:
-                original, copy = (
-                    self._open(self._source, key),
-                    self._open(self._copies, there[plain_key(key)].key),
-                )
+                original = self._open(self._source, key)
+                copy = self._open(self._copies, good_copies[plain_key(key)].key)
                 damaged = damage_inside(original)
             except (StorageError, VerificationError) as error:
                 yield failed_verdict(key, error)
@@ -247,7 +254,7 @@ class CopyFlow:
         self._write(beside(copy, name), read_small(self._source, name, MAXIMUM_ATTESTATION_SIZE))
 
     def _has_receipt(self, key: str) -> bool:
-        """Whether the backup is still there. Retention deletes the receipt first."""
+        """Whether the backup's receipt is still in the source. Retention deletes the receipt first."""
         try:
             self._source.head(receipt_key(key))
         except ObjectNotFoundError:
@@ -255,10 +262,10 @@ class CopyFlow:
         return True
 
     def copy(self, backup: StoredBackup) -> VerifiedBackup:
-        """Copy one backup, then the statements about it, and its receipt last.
+        """Copy one backup: the snapshot first, then its attestations, and its receipt last.
 
-        Only a backup that equals its receipt is copied. Raises ArchiveError or StoredDiffersError for another
-        one, UntrustedBackupError, and StorageError.
+        Raises ArchiveError or StoredDiffersError if the backup does not match its receipt, which leaves no
+        copy. Also raises UntrustedBackupError and StorageError.
         """
         key = backup.key
         body = read_small(self._source, receipt_key(key), MAXIMUM_RECEIPT_SIZE)
@@ -272,19 +279,19 @@ class CopyFlow:
             self._decrypt(backup, receipt)
         else:
             self._record_relay(backup, key, receipt)
-            there = self._head_of_copy(key)
-            if there is None or not self._confirm(receipt, there):
+            existing = self._head_of_copy(key)
+            if existing is None or not self._confirm(receipt, existing):
                 self._send(receipt)
                 # The object that it replaced may be recorded as damaged.
-                if there is not None:
+                if existing is not None:
                     self._confirm_sent(receipt)
             self._accompany(backup, receipt)
             self._write(receipt_key(key), body)
         return VerifiedBackup(key=key, verdict=VerifyVerdict.COPIED, size=receipt.size, sha256=receipt.sha256)
 
     def _accompany(self, backup: StoredBackup, receipt: Receipt) -> None:
-        """Write all that must be beside a copy before its `receipt` makes it count."""
-        # Again: during the upload, a prune may have deleted it as an orphan.
+        """Write the attestations and marks that a copy needs before its `receipt` makes it count."""
+        # Write `relayed` again: during the upload, a prune may have deleted it as an orphan.
         self._record_relay(backup, receipt.key, receipt)
         for name in (*_without(backup.attestations, _OF_ONE_STORE), *backup.unknown):
             self._copy_statement(name, receipt.key)
@@ -292,7 +299,7 @@ class CopyFlow:
             self._arrivals.admit(backup, receipt, breaks_of(self._source, backup))
 
     def _record_relay(self, backup: StoredBackup, key: str, receipt: Receipt) -> None:
-        """Say where an unsigned backup of a fallback came from. Only then may a later copy replace it."""
+        """Attest that an unsigned backup came from a fallback. Only then may a later copy replace it."""
         if backup.relayed:
             record_fallback(
                 self._copies, AttestationKind.RELAYED, key, receipt, receipt.finished or backup.taken
@@ -310,53 +317,61 @@ class CopyFlow:
             raise ObjectChangedError(f"copy {receipt.key}", "the new copy differs from the uploaded data")
 
     def _encrypt(self, backup: StoredBackup, original: Receipt) -> None:
-        """No two encryptions are alike. So an object that is there is replaced, and its receipt with it."""
+        """Store an encrypted copy of a plain backup.
+
+        No two encryptions are identical, so an existing object is replaced, together with its receipt.
+        """
         key = self._writer.key_for(original.key)
-        there, earlier = self._head_of_copy(key), self._head_of_copy(receipt_key(key))
-        if earlier is not None:
+        existing = self._head_of_copy(key)
+        existing_receipt = self._head_of_copy(receipt_key(key))
+        if existing_receipt is not None:
             if read_receipt(self._copies, key).before_encryption() != original:
                 raise ObjectExistsError(
                     f"copy {original.key}", "the target has a different receipt for this backup"
                 )
-            copy = self._open(self._copies, key) if there else None
-            if copy and (damaged := damage_inside(copy)) and damaged.reason != DecryptedDiffersError.reason:
-                raise still_bad(copy, damaged)
+            if existing:
+                copy = self._open(self._copies, key)
+                damaged = damage_inside(copy)
+                if damaged and damaged.reason != DecryptedDiffersError.reason:
+                    raise still_bad(copy, damaged)
         self._record_relay(backup, key, original)
-        sent, contents = self._send(original)
-        own = original.of_object(contents)
-        self._accompany(backup, own)
+        uploaded, contents = self._send(original)
+        receipt = original.of_object(contents)
+        self._accompany(backup, receipt)
         head = self._copies.head(key)
-        if head.etag != sent.etag and read_back(self._copies, head, self._context) != own.stored:
+        if head.etag != uploaded.etag and read_back(self._copies, head, self._context) != receipt.stored:
             raise ObjectChangedError(f"copy {original.key}", "another run has replaced the new copy")
-        if earlier := self._head_of_copy(receipt_key(key)):  # also that of a run beside this one
-            self._copies.replace(earlier, encode_receipt(own))
+        existing_receipt = self._head_of_copy(receipt_key(key))  # a concurrent run may have written one
+        if existing_receipt:
+            self._copies.replace(existing_receipt, encode_receipt(receipt))
         else:
-            self._write(receipt_key(key), encode_receipt(own))
-        if there or earlier:
-            self._confirm_sent(own, DecryptedDiffersError)
+            self._write(receipt_key(key), encode_receipt(receipt))
+        if existing or existing_receipt:
+            self._confirm_sent(receipt, DecryptedDiffersError)
 
     def _is_signed_encrypted(self, backup: StoredBackup) -> bool:
-        """Whether a run encrypted and signed it. Its signature would not hold for a plain copy."""
+        """Whether the backup's signature covers the encrypted object, and so would not fit a plain copy."""
         names = named_statements(backup.attestations, {AttestationKind.TAKEN})
         return any(read_statement(self._source, name, SignedReceipt).of_encrypted for name in names)
 
     def _decrypt(self, backup: StoredBackup, encrypted: Receipt) -> None:
-        """Store the plain original of an encrypted copy. Its receipt may still be there."""
+        """Store a plaintext copy of an encrypted backup. The destination may still have its receipt."""
         plain = encrypted.before_encryption()
-        there, earlier = self._head_of_copy(plain.key), self._head_of_copy(receipt_key(plain.key))
-        if earlier is not None and read_receipt(self._copies, plain.key) != plain:
+        existing = self._head_of_copy(plain.key)
+        existing_receipt = self._head_of_copy(receipt_key(plain.key))
+        if existing_receipt is not None and read_receipt(self._copies, plain.key) != plain:
             raise ObjectExistsError(
                 f"copy {encrypted.key}", "the target has a different receipt for this backup"
             )
         self._record_relay(backup, plain.key, plain)
-        if there is None or not self._confirm(plain, there):
+        if existing is None or not self._confirm(plain, existing):
             origin = f"{self._source.location}/{encrypted.key}"
             self._context.reporter.report(f"decrypting {origin} into {self._copies.location}")
             self._writer.write(plain.key, lambda: self._read_snapshot(self._source_of(encrypted)))
-            if there or earlier:  # it may be recorded as damaged
+            if existing or existing_receipt:  # it may be recorded as damaged
                 self._confirm_sent(plain)
         self._accompany(backup, plain)
-        if earlier is None:
+        if existing_receipt is None:
             self._write(receipt_key(plain.key), encode_receipt(plain))
 
     def _head_of_copy(self, key: str) -> Stored | None:
@@ -366,9 +381,10 @@ class CopyFlow:
             return None
 
     def _confirm(self, receipt: Receipt, stored: Stored, *ruled_out: type[VerificationError]) -> bool:
-        """Whether the copy has the receipt's bytes, as after a run that was killed before the receipt.
+        """Read the copy back, and return whether it matches the receipt.
 
-        Then a record of wrong bytes there ends. Raises VerificationError if other damage is recorded.
+        An existing copy may, if a run was killed before it wrote the receipt. A match clears `damaged` marks
+        for corrupt bytes and for `ruled_out`. Raises VerificationError if other damage is recorded.
         """
         try:
             compare(receipt, read_back(self._copies, stored, self._context))
@@ -377,13 +393,16 @@ class CopyFlow:
         copy = SnapshotSource(self._copies, stored, self._context, receipt)
         if damaged := clear_damage(copy, *WRONG_BYTES, *ruled_out):
             raise still_bad(copy, damaged)
-        if recorded_damage(copy):  # a copy has no right to delete the record
+        if recorded_damage(copy):  # the credentials for copies may not delete the mark
             now = max(self._context.clock.now(), stored.modified)  # the store's clock may be ahead
             record_reading(self._copies, stored, receipt.sha256, now)
         return True
 
     def _read(self, receipt: Receipt) -> Proven:
-        """Yield the backup's chunks. Only if they equal the receipt does the upload complete."""
+        """Yield the backup's chunks, then its contents.
+
+        The upload completes only if they match the receipt.
+        """
         source = self._source_of(receipt)
         if receipt.encryption:
             yield from read_ciphertext(source)
@@ -408,7 +427,7 @@ class CopyFlow:
         yield reader.finish()
 
     def _write(self, name: str, body: bytes) -> None:
-        """Write a small object. The same one may be there already."""
+        """Write a small object to the destination. An identical existing object is not an error."""
         try:
             self._copies.create(name, body)
         except ObjectExistsError:

@@ -1,4 +1,4 @@
-"""Goes on with another copy of a backup when one turns out to be damaged, lost or unreadable.
+"""Fails over to another copy of a backup when one turns out to be damaged, lost or unreadable.
 
 A reader may find damage only at the last byte, so the whole work is repeated with the next copy.
 """
@@ -31,19 +31,20 @@ class Found(NamedTuple):
 
     target: ListedTarget
     backup: StoredBackup
-    #: Of a stand-in: its receipt, as it was compared with the original's.
+    #: For a failover copy: the receipt that was compared with the original's.
     receipt: Receipt | None = None
-    #: Of a stand-in: whether a trusted target or a trusted key confirms its digest.
+    #: For a failover copy: whether a trusted target or a trusted key confirms its digest.
     vouched: bool = True
 
     def source(self, context: RunContext) -> SnapshotSource:
-        """The backup with its receipt, ready to be read."""
-        store, recorder = self.target.store, self.target.recorder
+        """Open this copy with its receipt, ready to be read."""
+        store = self.target.store
+        recorder = self.target.recorder
         return open_source(store, find_object(store, self.backup.key, recorder), context, recorder)
 
 
 class Fault(NamedTuple):
-    """Why a copy is not read."""
+    """Why a copy cannot be used."""
 
     why: str
     #: Whether the listing of its target shows the fault, so that `copy` repairs it.
@@ -55,8 +56,8 @@ class Copies:
 
     Args:
         original: the copy that the lookup chose.
-        stand_ins: the other copies with its digest, the best first. They are looked for when one is needed.
-        announce: is told of each change: the copy that failed, why, and the next one.
+        alternatives: the other copies with the same digest, best first. They are consumed lazily.
+        on_failover: called at each switch with the failed copy, its fault, and the next copy.
     """
 
     def __init__(
@@ -66,28 +67,29 @@ class Copies:
         announce: Callable[[Found, Fault, Found], None] = lambda _failed, _fault, _next: None,
     ) -> None:
         self.original = self.current = original
-        #: Of "latest": the fork that it may be on either side of.
+        #: For "latest": an unaccepted fork, if the backup may be on either side of it.
         self.fork: Fork | None = None
-        #: Of "latest": the former cluster's backup that holds more.
+        #: For "latest": set if a former cluster's backup has more data.
         self.replacement: Replacement | None = None
         self._stand_ins: Iterator[Found] = iter(stand_ins)
         self._announce = announce
         #: The errors of the current copy, from its readers.
         self._failures: list[BaoBackupError] = []
-        #: The copies that were given up, by the names of their targets.
+        #: The target name and the error of each copy that was abandoned.
         self._given_up: list[tuple[str, BaoBackupError]] = []
         self._verified: Found | None = None
 
     @property
     def failed(self) -> bool:
-        """Whether a reading of the current copy failed."""
+        """Whether a read of the current copy failed."""
         return bool(self._failures)
 
     def open(self, open_copy: Callable[[Found], SnapshotSource], *, partly: bool = False) -> SnapshotSource:
-        """Open the current copy. Call it in the work of `read_any`.
+        """Open the current copy. Call it from the `work` of `read_with_failover`.
 
-        `partly`: the caller may stop before the end, where the digest is compared. So a stand-in is verified
-        first: anybody who writes to its target could have put other bytes beside the right receipt.
+        Pass `partial_read` if the caller may stop before the end, where the digest is compared. A failover
+        copy is then verified first: anybody who can write to its target could have put other bytes next to
+        the right receipt.
         """
         copy = self.current
         try:
@@ -104,41 +106,45 @@ class Copies:
         return source
 
     def move_on(self, fault: Fault) -> bool:
-        """Go on with the next copy, and say so. False if there is none."""
-        following = next(self._stand_ins, None)
-        if following is None:
+        """Switch to the next copy, and report that. Returns False if there is none."""
+        next_copy = next(self._stand_ins, None)
+        if next_copy is None:
             return False
-        self.replace_by(following, fault)
+        self.replace_by(next_copy, fault)
         return True
 
     def replace_by(self, following: Found, fault: Fault) -> None:
-        """Go on with this copy, and say so."""
+        """Switch to this copy, and report that."""
         self._announce(self.current, fault, following)
-        self.current, self._failures = following, []
+        self.current = following
+        self._failures = []
 
     def give_up_current(self) -> None:
-        """Go on after a failed reading. After the last copy, raise the first error with the later ones."""
+        """Switch to the next copy after a failed read.
+
+        If there is none, raise the first copy's error, with the later errors in its hint.
+        """
         error = self._failures[-1]
         self._failures.clear()
-        # A missing private key says nothing against the copy, and must not wait for other targets.
+        # A missing private key is not the copy's fault, and its error must not wait for other targets.
         if isinstance(error, IdentityError) and self.current is self.original:
             raise error
-        given_up = [*self._given_up, (self.current.target.name, error)]
+        abandoned = [*self._given_up, (self.current.target.name, error)]
         if self.move_on(Fault(error.why, isinstance(error, _REPAIRABLE))):
-            self._given_up = given_up
+            self._given_up = abandoned
             return
-        (_, first), *later = given_up
+        (_, first), *later = abandoned
         if not later:
             raise first
-        too = (f"the copy in the target {name} also failed: {failure.message}" for name, failure in later)
-        hint = "; ".join((first.hint, *too))
+        notes = (f"the copy in the target {name} also failed: {failure.message}" for name, failure in later)
+        hint = "; ".join((first.hint, *notes))
         raise type(first)(first.doing, first.why, hint=hint, details=first.details) from error
 
 
 def read_any(backups: Sequence[Copies], work: Callable[[], T]) -> T:
-    """Return what `work` returns. If a copy that it opened fails, repeat it with the next copy.
+    """Call `work`, and return its result. If a copy that it opened fails, retry with the next copy.
 
-    `work` opens the copies with `Copies.open`, and may add to `backups`. It must be safe to repeat.
+    `work` opens the copies with `FailoverCopies.open`, and may add to `backups`. It must be safe to repeat.
     """
     while True:
         try:

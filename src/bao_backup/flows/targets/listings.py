@@ -1,4 +1,4 @@
-"""Lists a cluster's targets at the same time, and waits only for those that a question needs."""
+"""Lists a cluster's targets concurrently, and waits only for those that a lookup needs."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from bao_backup.flows.transfer.fail_fast import open_impatiently
 from bao_backup.flows.verify.source import Recorder
 from bao_backup.ports import Store
 
-#: Seconds after the start of the listings in which a target is awaited although the answer does not need it.
+#: How long to wait for a target that the result does not depend on, from the start of the listings.
 GRACE_SECONDS = 1.5
 
 
@@ -30,13 +30,14 @@ class NamedTarget(NamedTuple):
     name: str
     settings: Target
     open: Callable[[], Store]
-    #: Whether it is the primary target or a fallback. Only those decide what `latest` is.
+    #: Whether it is the primary target or a fallback. Only these authoritative targets decide what `latest`
+    #: is.
     decides: bool
     recorder: Recorder | None = None
 
 
 class ListedTarget(NamedTuple):
-    """A target that answered."""
+    """A target that responded, with its listing."""
 
     name: str
     store: Store
@@ -47,14 +48,14 @@ class ListedTarget(NamedTuple):
 
 
 class Targets:
-    """A cluster's targets, each listed once. One that does not answer is reported, and left out.
+    """A cluster's targets, each listed once. One that does not respond is reported and skipped.
 
     Args:
-        targets: the primary target first.
+        targets: the targets, the primary one first.
         prefix: the cluster's folder.
-        context: of the run.
-        tiers: whether listings tell which backups are archived.
-        warn: gets the warnings. Default: the context's reporter.
+        context: the run's context.
+        tiers: whether the listings should show which backups are archived.
+        warn: receives the warnings. Default: the context's reporter.
     """
 
     def __init__(
@@ -66,13 +67,14 @@ class Targets:
         tiers: bool = False,
         warn: Callable[[str], None] | None = None,
     ) -> None:
-        self.prefix, self.context = prefix, context
+        self.prefix = prefix
+        self.context = context
         self.warn = warn or (lambda warning: context.reporter.report(f"warning: {warning}"))
         self.deciding = [target.name for target in targets if target.decides]
         self.others = [target.name for target in targets if not target.decides]
-        #: The order of preference.
+        #: All target names, in order of preference.
         self.names = [*self.deciding, *self.others]
-        #: Why a target did not answer. It has only those that somebody asked for.
+        #: The errors of unavailable targets, by name. Filled only as their results are requested.
         self.silent: dict[str, BaoBackupError] = {}
         self._settings = {target.name: target.settings for target in targets}
         self._listed: dict[str, ListedTarget] = {}
@@ -80,15 +82,21 @@ class Targets:
         self._calls = {target.name: Call(partial(self._list, target, tiers=tiers)) for target in targets}
 
     def fitting(self, text: str, names: Iterable[str]) -> list[str]:
-        """Those of these targets whose copy this name of a backup may mean. A URL rules out other stores."""
+        """Filter `names` to the targets that the backup name `text` may mean.
+
+        A URL rules out other stores.
+        """
         return [name for name in names if fits_target(text, self.prefix, self._settings[name])]
 
     def wait_for(self, names: Sequence[str]) -> list[ListedTarget]:
-        """Those of these targets that answer, however long they take, in this order."""
+        """Wait for these targets, however long they take, and return those that respond, in order."""
         return sorted(self.as_they_answer(names), key=lambda target: names.index(target.name))
 
     def as_they_answer(self, names: Iterable[str]) -> Iterator[ListedTarget]:
-        """Yield the targets that answer, in this order. After the grace, a slow one is overtaken."""
+        """Yield the targets that respond, in order.
+
+        After the grace period, faster ones overtake a slow one.
+        """
         pending = list(names)
         while pending:
             name = self._next_to_answer(pending)
@@ -97,7 +105,7 @@ class Targets:
                 yield target
 
     def within_grace(self, names: Sequence[str], seconds: float = GRACE_SECONDS) -> list[ListedTarget]:
-        """Those of these targets that answer within so many seconds after the start of the listings."""
+        """Return the targets among `names` that respond within `seconds` of the start of the listings."""
         while (slow := self.pending(names)) and self._grace_left(seconds):
             with self._announcing(slow):
                 while not self._calls[slow[0]].has_ended() and self._grace_left(seconds):
@@ -106,13 +114,14 @@ class Targets:
         return [target for name in ended if (target := self._answer_of(name))]
 
     def pending(self, names: Iterable[str]) -> list[str]:
-        """Those of these targets that have neither answered nor failed so far."""
+        """Return the names of the targets that have neither responded nor failed yet."""
         return [name for name in names if not self._calls[name].has_ended(0)]
 
     def _list(self, target: NamedTarget, *, tiers: bool) -> None:
         store = open_impatiently(target.open, target.settings)
         objects = store.list_tiers(self.prefix) if tiers else store.list(self.prefix)
-        backups, recorder = catalogue(objects, self.prefix), target.recorder or Recorder(target.settings)
+        backups = catalogue(objects, self.prefix)
+        recorder = target.recorder or Recorder(target.settings)
         self._listed[target.name] = ListedTarget(target.name, store, backups, target.decides, recorder)
 
     def _grace_left(self, seconds: float = GRACE_SECONDS) -> bool:
@@ -126,6 +135,7 @@ class Targets:
         return announcing_wait(self.context.reporter, describe)
 
     def _next_to_answer(self, names: Sequence[str]) -> str:
+        """Wait for the first of these targets, or after the grace period for any, and return its name."""
         first = names[0]
         if self._calls[first].has_ended(0):
             return first
@@ -138,6 +148,7 @@ class Targets:
         return first
 
     def _answer_of(self, name: str) -> ListedTarget | None:
+        """Return a finished listing. If it failed, save the error, warn, and return None."""
         try:
             self._calls[name].raise_its_error()
         except BaoBackupError as error:

@@ -1,7 +1,8 @@
-"""Answers "where can this backup be read?" among a cluster's targets, for every command and the API.
+"""Decides which of a cluster's targets a backup is read from, for every command and the API.
 
-Whoever can forge `latest` becomes root after a restore. So only the primary and the fallback targets decide
-what that is. Another target stands in for a broken copy, and only with the digest that one of them knows.
+Whoever can forge `latest` becomes root after a restore. So only the authoritative targets, the primary and
+the fallbacks, decide what it is. Any other target serves only as a failover for a broken copy, and only with
+a digest that an authoritative target confirms.
 """
 
 from __future__ import annotations
@@ -53,11 +54,11 @@ from bao_backup.flows.verify.source import SnapshotSource
 
 
 class _Choice(NamedTuple):
-    """A backup that may be the newest, and the copy of it to read first."""
+    """A candidate for "latest", and the copy of it to read first."""
 
     original: Found
     copy: Found
-    #: Why that is not the original.
+    #: Why the original cannot be read, if `copy` is a failover copy.
     fault: Fault | None = None
 
 
@@ -65,39 +66,48 @@ class Lookup:
     """Finds backups among the targets.
 
     Args:
-        targets: the cluster's.
-        trusted: with any key here, only a backup that one of them signed is the newest.
-        advice: words the next steps.
+        targets: the listings of the cluster's targets.
+        trusted: if not empty, only a backup that one of these keys signed can be "latest".
+        hints: builds the hints for errors and warnings.
     """
 
     def __init__(self, targets: Targets, trusted: Sequence[PublicKey], advice: Advice) -> None:
         self.targets = targets
-        self._trusted, self._advice, self._context = trusted, advice, targets.context
+        self._trusted = trusted
+        self._advice = advice
+        self._context = targets.context
 
     def find(self, key: str, before: datetime | None = None, *, stand_in: bool = True) -> Copies | None:
-        """The backup that `key` names, or "latest" until the time `before`.
+        """Find the backup that `key` names. For "latest", `before` limits the time.
 
-        Without `stand_in`, a broken copy is never replaced: for checks, whose verdict is on that copy.
+        Without `failover`, a broken copy is never replaced. Checks need that, since their verdict is about
+        that copy.
 
-        Returns None if the primary target alone has the answer: another tool's snapshot, or the error that
-        describes its backups. Raises the primary target's error if it is silent, ObjectNotFoundError if only
-        a target that does not decide has backups, and ConfigurationError if several backups match.
+        Returns None if the caller should search the primary target alone, which yields either another tool's
+        snapshot or an error that describes its backups. Raises the primary target's error if it is
+        unavailable, ObjectNotFoundError if only a copy-only target has backups, and ConfigurationError if
+        several backups match.
         """
         if key == LATEST:
-            found = self.newest(before, stand_in=stand_in)
+            copies = self.newest(before, stand_in=stand_in)
         else:
-            found = self.named(key, stand_in=stand_in)
-        if found is None:
+            copies = self.named(key, stand_in=stand_in)
+        if copies is None:
             self._raise_if_url_of_secondary(key)
             self._raise_unless_primary_answers(key, before)
-        return found
+        return copies
 
     def newest(self, before: datetime | None = None, *, stand_in: bool = True) -> Copies | None:
-        """The newest good backup of the deciding targets, or the newest until a time."""
-        every = _each_backup(self.targets.wait_for(self.targets.deciding))
-        until = min(filter(None, (before, self._context.clock.now() + CLOCK_TOLERANCE)))
-        moved = None
-        for original in every:
+        """Find the newest good backup in the authoritative targets, no later than `before` if it is given.
+
+        A backup that was moved from another folder is chosen only if there is no other.
+        """
+        all_backups = _each_backup(self.targets.wait_for(self.targets.deciding))
+        until = self._context.clock.now() + CLOCK_TOLERANCE
+        if before is not None:
+            until = min(before, until)
+        newest_moved = None
+        for original in all_backups:
             backup = original.backup
             if backup.kind in KINDS_BY_NAME or backup.misdated or backup.taken > until:
                 continue
@@ -110,16 +120,17 @@ class Lookup:
                 continue
             if not (receipt and receipt.moved):
                 break
-            moved = moved or (choice, receipt)
+            newest_moved = newest_moved or (choice, receipt)
         else:
-            choice = moved[0] if moved else None
+            choice = newest_moved[0] if newest_moved else None
         if choice is None:
             return None
-        if moved:
-            self.targets.warn(describe_moved(moved[1], chosen=choice is moved[0]))
-        self._warn_of_better(choice.original, every, before)
-        further = self._stand_ins(choice.original, by_name=False, but=choice.copy) if stand_in else ()
-        copies = Copies(choice.original if choice.fault else choice.copy, further, self._announce)
+        if newest_moved:
+            moved_choice, moved_receipt = newest_moved
+            self.targets.warn(describe_moved(moved_receipt, chosen=choice is moved_choice))
+        self._warn_of_better(choice.original, all_backups, before)
+        alternatives = self._stand_ins(choice.original, by_name=False, but=choice.copy) if stand_in else ()
+        copies = Copies(choice.original if choice.fault else choice.copy, alternatives, self._announce)
         copies.fork = self._find_fork(choice.original.backup)
         copies.replacement = self._find_replacement(choice)
         if choice.fault:
@@ -127,75 +138,79 @@ class Lookup:
         return copies
 
     def named(self, text: str, *, stand_in: bool = True) -> Copies | None:
-        """The backup of this name, or None. A deciding target that has it is enough: no other is awaited.
+        """Find the backup with this name, or return None. A URL names the copy in one target.
 
-        A URL names the copy in one target.
+        Once an authoritative target has the backup, no other target is awaited.
         """
         targets = self.targets
         if is_id_prefix(text):
-            # Whether a prefix is unique must not depend on which target answers first.
-            answered = targets.wait_for(targets.names)
-            primary = next((target for target in answered if target.name == targets.names[0]), None)
+            # Whether a prefix is unique must not depend on which target responds first.
+            available = targets.wait_for(targets.names)
+            primary = next((target for target in available if target.name == targets.names[0]), None)
             if primary and find_other(primary.store, targets.prefix, text):
                 return None
-            if matches := find_backups((backup for target in answered for backup in target.backups), text):
+            if matches := find_backups((backup for target in available for backup in target.backups), text):
                 text = only_match(matches, f"find the backup {text} in {targets.prefix}").key
         for names in (targets.deciding, targets.others):
             for target in targets.as_they_answer(targets.fitting(text, names)):
                 if matches := find_backups(target.backups, text):
                     doing = f"find the backup {text} in {target.store.location}/{targets.prefix}"
-                    found = Found(target, only_match(matches, doing))
-                    copies = self._by_name(found) if stand_in else Copies(found)
+                    original = Found(target, only_match(matches, doing))
+                    copies = self._by_name(original) if stand_in else Copies(original)
                     if copies.current.backup.damaged:
-                        targets.warn(f"{found.backup.key} is recorded as damaged")
+                        targets.warn(f"{original.backup.key} is recorded as damaged")
                     return copies
                 if target.name == targets.names[0] and find_other(target.store, targets.prefix, text):
                     return None
         return None
 
     def each_once(self, selection: Selection) -> list[Copies]:
-        """Each backup of all targets, newest first. Only those in the `selection` get stand-ins.
+        """Return every backup of all targets once, newest first. Only those in `selection` get failover.
 
-        Raises the primary target's error if none answers.
+        Raises the primary target's error if no target responds.
         """
-        answered = self.targets.wait_for(self.targets.names)
-        if not answered:
+        available = self.targets.wait_for(self.targets.names)
+        if not available:
             raise self.targets.silent[self.targets.names[0]]
-        every = _each_backup(answered)
-        return [self._by_name(found) if selection.wants(found.backup) else Copies(found) for found in every]
+        all_backups = _each_backup(available)
+        return [self._by_name(copy) if selection.wants(copy.backup) else Copies(copy) for copy in all_backups]
 
     def describe_holder(self, key: str, but: str, before: datetime | None = None) -> str:
-        """Which target other than `but` has the backup `key`, or "latest", and how to read it there.
+        """Return a hint on which target besides `exclude` has the backup `key`, and how to read it there.
 
-        Empty if none has. It waits no longer than the grace: it only adds to an error.
+        `key` may be "latest". Empty if no target has it. Waits only for the grace period, since it merely
+        adds to an error.
         """
         others = [name for name in self.targets.names if name != but]
-        holders = self._holders(self.targets.within_grace(others), key, before)
-        return self._describe_holders(holders) or self._describe_pending(others)
+        copies = self._holders(self.targets.within_grace(others), key, before)
+        return self._describe_holders(copies) or self._describe_pending(others)
 
     def describe_target_of(self, url: str) -> str:
-        """How to use the target that a backup's URL names. Empty if it names none of them."""
+        """Return a hint on how to select the target that a backup's URL names. Empty if it names none."""
         names = self.targets.fitting(url, self.targets.names)
         return self._advice.read_from(names[0]) if names else ""
 
     def describe_repair(self, key: str, broken: str) -> str:
-        """How to repair the backup `key` in the target `broken`. Empty if no other has a good copy."""
-        answered = self.targets.within_grace(self.targets.names)
-        original = next((found for found in _copies_of(key, answered) if found.target.name == broken), None)
-        receipt = original and self._trusted_receipt(original)
-        for copy in _copies_of(key, answered):
-            theirs = self._receipt_of_good(copy) if copy.target.name != broken else None
-            if theirs and (receipt is None or theirs.plain == receipt.plain):
+        """Return a hint on repairing `key` in `broken_target`. Empty if no other target has a good copy."""
+        available = self.targets.within_grace(self.targets.names)
+        original = next((copy for copy in _copies_of(key, available) if copy.target.name == broken), None)
+        receipt = self._trusted_receipt(original) if original else None
+        for copy in _copies_of(key, available):
+            if copy.target.name == broken:
+                continue
+            copy_receipt = self._receipt_of_good(copy)
+            if copy_receipt and (receipt is None or copy_receipt.plain == receipt.plain):
                 return f"the target {copy.target.name} has a copy: {self._repair(key, broken, copy)}"
         return ""
 
     # --- the newest backup ---------------------------------------------------------------------
 
     def _copy_that_counts(self, original: Found, *, stand_in: bool) -> _Choice | None:
-        """The original with its receipt, or else a stand-in. None: the backup is passed over."""
-        backup, failure = original.backup, None
+        """Choose the original if its receipt is valid, or else a failover copy. None skips the backup."""
+        backup = original.backup
+        storage_error = None
         fault = Fault(describe_fault(backup), repairable=True)
-        stand_ins = self._stand_ins(original, by_name=False) if stand_in else iter(())
+        alternatives = self._stand_ins(original, by_name=False) if stand_in else iter(())
         if backup.good:
             try:
                 receipt = self._signed_receipt(original)
@@ -204,151 +219,170 @@ class Lookup:
             except (VerificationError, ObjectNotFoundError) as error:
                 fault = Fault(error.why)
             except StorageError as error:
-                fault, failure = Fault(error.why), error
+                fault = Fault(error.why)
+                storage_error = error
             else:
-                # Another size is damage. A reading records it, and then turns to the stand-in.
-                if receipt.size == backup.size or not stand_in or next(stand_ins, None):
+                # A wrong size is damage. Reading the original records that, and then fails over.
+                if receipt.size == backup.size or not stand_in or next(alternatives, None):
                     return _Choice(original, original._replace(receipt=receipt))
                 fault = Fault(f"it has {backup.size} bytes, and its receipt says {receipt.size}")
-        if copy := next(stand_ins, None):
+        if copy := next(alternatives, None):
             return _Choice(original, copy, fault)
-        if isinstance(failure, ObjectArchivedError) and not self._trusted:
+        if isinstance(storage_error, ObjectArchivedError) and not self._trusted:
             return _Choice(original, original)  # the reader says how to thaw it
-        if failure is not None:
-            raise failure  # an older backup is not what was asked for
-        if backup.good:  # `describe_newer` names the others
+        if storage_error is not None:
+            raise storage_error  # the caller did not ask for an older backup
+        if backup.good:  # `describe_skipped_newer` reports the others
             self.targets.warn(f"{backup.key} is newer and was passed over: {fault.why}")
         return None
 
     def _warn_of_better(self, chosen: Found, every: Sequence[Found], before: datetime | None) -> None:
-        """Name the backups that are newer, or hold more."""
-        home, backup = chosen.target, chosen.backup
+        """Warn about backups that are newer than the chosen one, or have more data."""
+        target = chosen.target
+        backup = chosen.backup
         for warning in (
-            *describe_newer(backup, [found.backup for found in every], before),
-            describe_fuller(home.store, backup, home.backups),
+            *describe_newer(backup, [copy.backup for copy in every], before),
+            describe_fuller(target.store, backup, target.backups),
             self._describe_newer_elsewhere(backup, before),
         ):
             if warning:
                 self.targets.warn(warning)
 
     def _find_fork(self, chosen: StoredBackup) -> Fork | None:
-        """Warn of a fork in any target, and return one that a deciding target has."""
+        """Warn about a fork in any target, and return it if it is in an authoritative one."""
         targets = self.targets
         for target in targets.wait_for(targets.deciding):
             if fork := find_fork(target.store, chosen, target.backups):
                 targets.warn(fork.warning)
                 return fork
         for target in targets.within_grace(targets.others):
-            if marked := next((b for b in target.backups if b.forked and b.taken <= chosen.taken), None):
+            forked = (backup for backup in target.backups if backup.forked and backup.taken <= chosen.taken)
+            if marked := next(forked, None):
                 mark = f"in the target {target.name}, {marked.key} has forked"
                 targets.warn(f"{chosen.key} may be of either side of a fork: {mark}")
         return None
 
     def _find_replacement(self, choice: _Choice) -> Replacement | None:
-        """The replacement that any target shows: the disaster may have emptied the primary one, too.
+        """Detect a replaced cluster in any target, since the disaster may have emptied the primary, too.
 
-        A target that does not decide can stop an unattended restore that way, but never selects its backup.
+        A copy-only target can stop an unattended restore this way, but never selects its backup.
         """
-        targets, chosen = self.targets, choice.original
-        answered = [*targets.wait_for(targets.deciding), *targets.within_grace(targets.others)]
-        primary = [target for target in answered if target.name == targets.names[0]]
-        for target in answered:
-            found = find_replacement(
+        targets = self.targets
+        chosen = choice.original
+        available = [*targets.wait_for(targets.deciding), *targets.within_grace(targets.others)]
+        primary = [target for target in available if target.name == targets.names[0]]
+        for target in available:
+            replacement = find_replacement(
                 target.store, chosen.backup, target.backups, self._trusted, choice.copy.receipt
             )
-            if found is None:
+            if replacement is None:
                 continue
-            # The primary target has judged two backups that it holds. Only a copy passes its `accept` on.
-            judged = all(any(_copies_of(key, primary)) for key in (found.marked, found.fuller))
-            if judged and target.name != targets.names[0]:
+            # If the primary target has both backups, its verdict wins: an `accept` there reaches the other
+            # targets only with the next copy.
+            primary_has_both = all(
+                any(_copies_of(key, primary)) for key in (replacement.marked, replacement.fuller)
+            )
+            if primary_has_both and target.name != targets.names[0]:
                 continue
-            if target.name != chosen.target.name:  # `_warn_of_better` covers that one
-                found = found._replace(description=f"{found.description}, in the target {target.name}")
-                targets.warn(found.description)
-            return found
+            # `_warn_about_better_backups` covers the chosen backup's own target.
+            if target.name != chosen.target.name:
+                replacement = replacement._replace(
+                    description=f"{replacement.description}, in the target {target.name}"
+                )
+                targets.warn(replacement.description)
+            return replacement
         return None
 
     def _describe_newer_elsewhere(self, chosen: StoredBackup, before: datetime | None) -> str:
+        """Return a warning if a copy-only target has a newer backup than `chosen`, and "" otherwise."""
         others = self.targets.others
-        holders = self._holders(self.targets.within_grace(others), LATEST, before)
-        newer = [found for found in holders if found.backup.taken > chosen.taken]
+        latest_copies = self._holders(self.targets.within_grace(others), LATEST, before)
+        newer = [copy for copy in latest_copies if copy.backup.taken > chosen.taken]
         if pending := self._describe_pending(others):
-            # No warning: a healthy store may need longer than the grace, and warnings notify people.
+            # Not a warning: a healthy store may exceed the grace period, and warnings notify users.
             self._context.reporter.report(pending)
         if not newer:
             return ""
-        name, key = newer[0].target.name, newer[0].backup.key
-        # A check takes no stand-in, so it passes over a broken backup whose copy is good.
+        name = newer[0].target.name
+        key = newer[0].backup.key
+        # A check uses no failover, so it skips a broken backup even if its copy is good.
         for original in _copies_of(key, self.targets.wait_for(self.targets.deciding)):
-            broken = original.backup.damaged or original.backup.lost
-            if broken and (repair := self.describe_repair(original.backup.key, original.target.name)):
+            is_broken = original.backup.damaged or original.backup.lost
+            if is_broken and (repair := self.describe_repair(original.backup.key, original.target.name)):
                 return f"{original.backup.key} is damaged or lost, and {repair}"
         return (
             f"the target {name} has a newer backup, {key}, but only the primary and the fallback targets "
             f"decide what is latest; {self._advice.read_from(name)}"
         )
 
-    # --- stand-ins -----------------------------------------------------------------------------
+    # --- failover ------------------------------------------------------------------------------
 
     def _by_name(self, found: Found) -> Copies:
-        """The copies of a backup that was asked for by name, past one that its listing shows as broken."""
-        backup, targets = found.backup, self.targets
+        """Add failover to a backup requested by name, and switch now if its listing shows it as broken."""
+        backup = found.backup
+        targets = self.targets
         copies = Copies(found, self._stand_ins(found, by_name=True), self._announce)
         fault = Fault(describe_fault(backup), repairable=True)
         if backup.damaged or backup.lost:
             copies.move_on(fault)
         elif not backup.proven:
             # It can be read without a receipt, so a copy that has one is not worth a long wait.
-            quick = _copies_of(backup.key, targets.within_grace(targets.names))
-            if any(copy.backup.good for copy in quick) and (
-                copy := next(self._stand_ins(found, by_name=False), None)
-            ):
+            listed_copies = _copies_of(backup.key, targets.within_grace(targets.names))
+            has_good_copy = any(copy.backup.good for copy in listed_copies)
+            if has_good_copy and (copy := next(self._stand_ins(found, by_name=False), None)):
                 copies = Copies(found, self._stand_ins(found, by_name=True, but=copy), self._announce)
                 copies.replace_by(copy, fault)
         return copies
 
     def _stand_ins(self, broken: Found, *, by_name: bool, but: Found | None = None) -> Iterator[Found]:
-        """The other good copies with its digest. Damage that keys or a server found is in each of them.
+        """Yield the other good copies that have the same digest as `broken`.
 
-        If no trusted target has a receipt, a trusted signature vouches for a copy, or else the bytes that the
-        trusted target still has. Only a backup that was asked for `by_name` does without all of these.
+        Yields none after damage that the keys or a server found, since every copy has it. If no authoritative
+        target has a receipt, a copy needs a trusted signature, or must match the bytes that `broken` still
+        has. Only a backup requested `by_name` needs none of these.
         """
-        key, targets = broken.backup.key, self.targets
-        original = self._trusted_receipt(broken) or self._receipt_in_deciding(key)
-        vouched = bool(self._trusted) or (original is not None and broken.target.decides)
-        wrong_bytes = None
-        if original is not None and (inside := self._damage_inside(broken, original)):
-            if inside != DecryptedDiffersError.reason:
+        key = broken.backup.key
+        targets = self.targets
+        reference = self._trusted_receipt(broken) or self._receipt_in_deciding(key)
+        is_confirmed = bool(self._trusted) or (reference is not None and broken.target.decides)
+        bad_ciphertext = None
+        if reference is not None and (damage_reason := self._damage_inside(broken, reference)):
+            if damage_reason != DecryptedDiffersError.reason:
                 return
-            wrong_bytes = original.stored
-        if original is None and not (by_name or vouched) and (broken.backup.lost or broken.backup.damaged):
+            bad_ciphertext = reference.stored
+        if (
+            reference is None
+            and not (by_name or is_confirmed)
+            and (broken.backup.lost or broken.backup.damaged)
+        ):
             return
-        skipped = {(found.target.name, found.backup.key) for found in (broken, but) if found}
+        skipped = {(copy.target.name, copy.backup.key) for copy in (broken, but) if copy}
         for copy in _copies_of(key, targets.as_they_answer(targets.names)):
-            theirs = None if (copy.target.name, copy.backup.key) in skipped else self._receipt_of_good(copy)
-            if theirs is None or theirs.stored == wrong_bytes:
+            if (copy.target.name, copy.backup.key) in skipped:
                 continue
-            if original is None and not (by_name or vouched):
-                if self._fingerprint(broken) not in (theirs.plain, theirs.stored):
+            receipt = self._receipt_of_good(copy)
+            if receipt is None or receipt.stored == bad_ciphertext:
+                continue
+            if reference is None and not (by_name or is_confirmed):
+                if self._fingerprint(broken) not in (receipt.plain, receipt.stored):
                     continue
-                vouched = True
-            original = original or theirs
-            if theirs.plain == original.plain:
-                yield Found(copy.target, copy.backup, theirs, vouched or copy.target.decides)
+                is_confirmed = True
+            reference = reference or receipt
+            if receipt.plain == reference.plain:
+                yield Found(copy.target, copy.backup, receipt, is_confirmed or copy.target.decides)
             else:
                 targets.warn(f"the target {copy.target.name} has a different snapshot as {key}")
 
     def _announce(self, failed: Found, fault: Fault, copy: Found) -> None:
-        broken, name = failed.target.name, copy.target.name
+        failed_target = failed.target.name
+        next_target = copy.target.name
         digest = "which has the same digest" if copy.vouched else "whose digest no trusted target confirms"
-        repair = (
-            f"; {self._repair(failed.backup.key, broken, copy)}"
-            if fault.repairable and name != broken
-            else ""
-        )
+        repair = ""
+        if fault.repairable and next_target != failed_target:
+            repair = f"; {self._repair(failed.backup.key, failed_target, copy)}"
         self.targets.warn(
-            f"{failed.backup.key} cannot be read from the target {broken} ({fault.why}); "
-            f"reading the copy in the target {name}, {digest}{repair}"
+            f"{failed.backup.key} cannot be read from the target {failed_target} ({fault.why}); "
+            f"reading the copy in the target {next_target}, {digest}{repair}"
         )
 
     def _repair(self, key: str, broken: str, copy: Found) -> str:
@@ -356,8 +390,12 @@ class Lookup:
         return self._advice.repair(copy.backup, copy.target.name, broken, decrypts=decrypts)
 
     def _signed_receipt(self, found: Found) -> Receipt:
-        """The receipt, which a trusted key signed if there are any. Raises as `signer_of`."""
-        store, key = found.target.store, found.backup.key
+        """Read the copy's receipt, and verify its signature if there are trusted keys.
+
+        Raises like `verify_receipt_signature`.
+        """
+        store = found.target.store
+        key = found.backup.key
         with announcing_wait(
             self._context.reporter, lambda: f"the target {found.target.name} to send the receipt of {key}"
         ):
@@ -380,17 +418,18 @@ class Lookup:
         return next(filter(None, map(self._trusted_receipt, copies)), None)
 
     def _damage_inside(self, broken: Found, receipt: Receipt) -> str:
-        """The reason of the damage that keys or a server found. Empty if there is none."""
+        """Return the reason code of damage that the keys or a server found. Empty if there is none."""
         backup = broken.backup
         if not backup.damaged:
             return ""
         stored = Stored(key=backup.key, size=backup.size, modified=backup.modified)
-        inside = damage_inside(SnapshotSource(broken.target.store, stored, self._context, receipt))
-        return inside.reason if inside else ""
+        damage = damage_inside(SnapshotSource(broken.target.store, stored, self._context, receipt))
+        return damage.reason if damage else ""
 
     def _fingerprint(self, found: Found) -> Fingerprint | None:
-        """What a target stores under a backup's key. None if that cannot be read, or is no snapshot."""
-        store, key = found.target.store, found.backup.key
+        """Read a copy in full, and return its fingerprint. None if it is unreadable or not a snapshot."""
+        store = found.target.store
+        key = found.backup.key
         self._context.reporter.report(f"reading {store.location}/{key}, to compare it with its copy")
         with suppress(ArchiveError, StorageError):
             return read_back(store, store.head(key), self._context)
@@ -399,36 +438,37 @@ class Lookup:
     # --- errors --------------------------------------------------------------------------------
 
     def _raise_if_url_of_secondary(self, key: str) -> None:
-        """Raise the error of the secondary target that a URL names: it is silent, or lacks the backup."""
+        """After a failed search, raise if `key` is a secondary target's URL: it is down, or has no match."""
         targets = self.targets
         names = targets.fitting(key, targets.names)
         if not names or targets.names[0] in names:
             return
         name = names[0]
-        holder = self.describe_holder(key, but=name)
-        if silent := targets.silent.get(name):
-            hint = "; ".join(filter(None, (silent.hint, holder)))
-            raise type(silent)(silent.doing, silent.why, hint=hint) from silent
+        location_hint = self.describe_holder(key, but=name)
+        if error := targets.silent.get(name):
+            hint = "; ".join(filter(None, (error.hint, location_hint)))
+            raise type(error)(error.doing, error.why, hint=hint) from error
         doing = f"find the backup {short_name(backup_path(key))}"
         why = f"the target {name}, which its URL names, does not have it"
-        raise ObjectNotFoundError(doing, why, hint=holder or "bao-backup list shows the backups")
+        raise ObjectNotFoundError(doing, why, hint=location_hint or "bao-backup list shows the backups")
 
     def _raise_unless_primary_answers(self, key: str, before: datetime | None) -> None:
+        """After a failed search, raise if the primary is down, or only copy-only targets have a "latest"."""
         targets = self.targets
-        holders = self._holders_of_latest(before) if key == LATEST else []
-        hint = self._describe_holders(holders)
-        silent: BaoBackupError | None = targets.silent.get(targets.names[0])
-        if silent is not None and not hint:
-            raise silent
-        if silent is not None:
-            raise type(silent)(silent.doing, silent.why, hint=f"{silent.hint}; {hint}") from silent
+        copies = self._holders_of_latest(before) if key == LATEST else []
+        hint = self._describe_holders(copies)
+        error: BaoBackupError | None = targets.silent.get(targets.names[0])
+        if error is not None and not hint:
+            raise error
+        if error is not None:
+            raise type(error)(error.doing, error.why, hint=f"{error.hint}; {hint}") from error
         if hint:
-            where = " or ".join(name for name in targets.deciding if name not in targets.silent)
-            why = f"there is none in the target {where}, and no other target decides what is latest"
+            searched = " or ".join(name for name in targets.deciding if name not in targets.silent)
+            why = f"there is none in the target {searched}, and no other target decides what is latest"
             raise ObjectNotFoundError(f"find the newest good backup below {targets.prefix}/", why, hint=hint)
 
     def _holders_of_latest(self, before: datetime | None) -> list[Found]:
-        """The newest backups of the targets that do not decide. Once one has any, no slow one is awaited."""
+        """Return the newest backup of each copy-only target. Once one has any, slow ones are not awaited."""
         targets = self.targets
         for target in targets.as_they_answer(targets.others):
             if self._holders([target], LATEST, before):
@@ -436,23 +476,25 @@ class Lookup:
         return []
 
     def _holders(self, targets: Iterable[ListedTarget], key: str, before: datetime | None) -> list[Found]:
-        """What `key` means in each of these targets, as far as its listing tells. The newest is first."""
-        found = []
+        """Return the first good backup in each target's listing that matches `key`, newest first."""
+        copies = []
         for target in targets:
             matches: Iterable[StoredBackup] = (
                 candidates(target.backups, self._context.clock.now())
                 if key == LATEST
                 else find_backups(target.backups, key)
             )
-            fitting = (match for match in matches if match.good and (before is None or match.taken <= before))
-            found += [Found(target, backup) for backup in islice(fitting, 1)]
-        return sorted(found, key=lambda holder: holder.backup.taken, reverse=True)
+            eligible = (
+                match for match in matches if match.good and (before is None or match.taken <= before)
+            )
+            copies += [Found(target, backup) for backup in islice(eligible, 1)]
+        return sorted(copies, key=lambda copy: copy.backup.taken, reverse=True)
 
     def _describe_holders(self, holders: Sequence[Found]) -> str:
         if not holders:
             return ""
-        has = ", and ".join(f"the target {found.target.name} has {found.backup.key}" for found in holders)
-        return f"{has}; {self._advice.read_from(holders[0].target.name)}"
+        locations = ", and ".join(f"the target {copy.target.name} has {copy.backup.key}" for copy in holders)
+        return f"{locations}; {self._advice.read_from(holders[0].target.name)}"
 
     def _describe_pending(self, names: Iterable[str]) -> str:
         slow = self.targets.pending(names)
@@ -460,25 +502,29 @@ class Lookup:
 
 
 def _copies_of(key: str, targets: Iterable[ListedTarget]) -> Iterator[Found]:
-    """The backup in each of these targets, whether it is encrypted there or not."""
+    """Yield the backup's copies in these targets, whether they are encrypted or not."""
     for target in targets:
         yield from (Found(target, copy) for copy in target.backups if plain_key(copy.key) == plain_key(key))
 
 
 def _each_backup(targets: Sequence[ListedTarget]) -> list[Found]:
-    """Each backup once, newest first: in the first target that has its receipt, or else in the first one."""
+    """Return one copy of each backup, newest first.
 
-    def rank(found: Found) -> tuple[bool, bool]:
-        backup = found.backup
-        return found.target.decides, backup.proven or backup.damaged or backup.lost
+    It prefers an authoritative target, then one that has the receipt, then the earlier target.
+    """
+
+    def rank(copy: Found) -> tuple[bool, bool]:
+        has_receipt = copy.backup.proven or copy.backup.damaged or copy.backup.lost
+        return copy.target.decides, has_receipt
 
     chosen: dict[str, Found] = {}
     for target in targets:
         for backup in target.backups:
-            found = Found(target, backup)
-            first = chosen.setdefault(plain_key(backup.key), found)
-            # One target may have a backup in both forms, of which one is broken.
-            if rank(found) > rank(first) or (first.target is target and backup.good > first.backup.good):
-                chosen[plain_key(backup.key)] = found
+            copy = Found(target, backup)
+            best = chosen.setdefault(plain_key(backup.key), copy)
+            # One target may have a backup both plain and encrypted, with one of them broken.
+            is_better_form = best.target is target and backup.good and not best.backup.good
+            if rank(copy) > rank(best) or is_better_form:
+                chosen[plain_key(backup.key)] = copy
     # The sort is stable: within one slot, the earlier target wins, and there the later object.
-    return sorted(chosen.values(), key=lambda found: found.backup.taken, reverse=True)
+    return sorted(chosen.values(), key=lambda copy: copy.backup.taken, reverse=True)

@@ -1,8 +1,9 @@
-"""Compares the copies in a target with its recipients. Encrypted backups are copied byte for byte.
+"""Inspects the age recipients of the backups that a target stores.
 
-Finds recipients for a write into a target that has none: a URL does not say that its target encrypts.
-
-Whoever may write to the bucket may write receipts. So their recipients count only with proof.
+Encrypted backups are copied byte for byte, so a copy may not match its target's recipients. And a target
+given as a URL has no recipients, so a write must infer from the stored backups whether and to whom to
+encrypt. Anyone with write access can forge a receipt, so its recipients count only if the user has an
+identity for one of them.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ from bao_backup.flows.storage.read import concurrently, read_receipt
 from bao_backup.flows.transfer.age import can_decrypt
 from bao_backup.ports import Store
 
-#: So many receipts of earlier copies are read, evenly spread. If one has other recipients, all are.
+#: This many receipts of earlier copies are sampled, evenly spread. If one has other recipients, all are read.
 _MAX_SAMPLES = 32
 
 
@@ -40,28 +41,28 @@ def recipient_warnings(
     copied: Collection[str],
     context: RunContext,
 ) -> Iterator[str]:
-    """Warnings about the copies of `backups`, whether this run or an earlier one has made them.
+    """Yield warnings about the encryption of the copies of `backups`, from this run or an earlier one.
 
     Args:
         store: the target of the copies.
-        recipients: those of that target.
+        recipients: that target's recipients.
         backups: the selected originals, newest first.
         copies: what the target held before this run.
         copied: the keys of the originals that this run has copied.
-        context: of the run.
+        context: the run's context.
     """
     if not recipients:
         yield from describe_plain_copies(copied, backups, copies, store.location)
         yield from describe_encrypted_copies(copied, backups, store.location)
         return
     selected = {plain_key(backup.key) for backup in backups}
-    earlier = [
+    earlier_keys = [
         copy.key
         for copy in copies
         if copy.good and is_encrypted(copy.key) and plain_key(copy.key) in selected
     ]
 
-    def recipients_of(key: str) -> tuple[str, ...] | None:
+    def read_recipients(key: str) -> tuple[str, ...] | None:
         if context.cancellation.peek() is not None:
             return ()
         try:
@@ -71,28 +72,29 @@ def recipient_warnings(
         except (StorageError, VerificationError):
             return ()
 
-    found: dict[str, tuple[str, ...] | None] = {}
+    recipients_by_key: dict[str, tuple[str, ...] | None] = {}
 
-    def warnings_after(keys: Iterable[str]) -> list[str]:
-        found.update(concurrently(recipients_of, sorted(filter(is_encrypted, set(keys) - found.keys()))))
-        there = {key: actual for key, actual in found.items() if actual is not None}
-        return list(describe_other_recipients(recipients, there, store.location))
+    def read_and_check(keys: Iterable[str]) -> list[str]:
+        unread_keys = sorted(filter(is_encrypted, set(keys) - recipients_by_key.keys()))
+        recipients_by_key.update(concurrently(read_recipients, unread_keys))
+        existing = {key: actual for key, actual in recipients_by_key.items() if actual is not None}
+        return list(describe_other_recipients(recipients, existing, store.location))
 
     # Recipients change rarely. So a copy after each backup need not read the receipts of all earlier ones.
-    step = max(1, math.ceil(len(earlier) / _MAX_SAMPLES))
-    if warnings_after((*copied, *earlier[::step], *earlier[-1:])):
-        yield from warnings_after(earlier)
+    step = max(1, math.ceil(len(earlier_keys) / _MAX_SAMPLES))
+    if read_and_check((*copied, *earlier_keys[::step], *earlier_keys[-1:])):
+        yield from read_and_check(earlier_keys)
 
 
 def proven_recipients(receipt: Receipt | None, identities: Sequence[object]) -> tuple[str, ...]:
-    """The recipients of a backup, if one of the identities belongs to one of them. Otherwise none."""
+    """Return a receipt's recipients if one of the identities matches one of them, and otherwise none."""
     recipients = receipt.recipients if receipt else ()
     return recipients if recipients and can_decrypt(identities, recipients) else ()
 
 
 def seems_encrypted(store: Store, prefix: str) -> bool:
     """Whether the cluster's latest backup, or its newest of any class, is encrypted. Raises StorageError."""
-    with suppress(StorageDeniedError):  # a write by key needs no right to list
+    with suppress(StorageDeniedError):  # a write by key needs no list permission
         good = [backup for backup in catalogue(store.list(prefix), prefix) if backup.good]
         return any(is_encrypted(backup.key) for backup in (*good[:1], *newest_good(good)))
     return False

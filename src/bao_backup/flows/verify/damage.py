@@ -1,4 +1,4 @@
-"""Records that a backup is bad, so that `latest`, retention and `report` pass it over, and clears that."""
+"""Writes, reads and clears `damaged` marks, which make `latest`, retention and `report` skip a backup."""
 
 from __future__ import annotations
 
@@ -35,15 +35,16 @@ from bao_backup.ports import Store
 
 E = TypeVar("E", bound=VerificationError)
 
-#: What every reading finds. Other damage needs the keys or a server, so `verify` cannot clear it.
+#: The damage that any full read detects. Other damage needs the keys or a server, so `verify` cannot clear
+#: it.
 WRONG_BYTES = (ArchiveError, ArchiveTruncatedError, StoredDiffersError)
 
 
 def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
-    """Record that the backup is bad, and return the error to raise. Its hint says whether that worked.
+    """Mark the backup as damaged, and return the error to raise. Its hint says whether the marking worked.
 
     Call it only for evidence against the backup itself. Bytes that `read_chunks` has verified need no second
-    reading. `reason` is recorded in place of the error's own.
+    read. `reason` is recorded instead of the error's own.
     """
     if source.receipt is None:
         return error
@@ -54,27 +55,29 @@ def record_damage(source: SnapshotSource, error: E, reason: str = "") -> E:
         message=error.message,
         tool=f"bao-backup {__version__}",
     )
-    store, key, sha256 = _store_of(source), source.stored.key, source.receipt.sha256
+    store = _store_of(source)
+    key = source.stored.key
+    sha256 = source.receipt.sha256
     try:
-        record = attest(store, AttestationKind.DAMAGED, key, sha256, damaged, _signing_key(source))
+        mark_key = attest(store, AttestationKind.DAMAGED, key, sha256, damaged, _signing_key(source))
     except ObjectExistsError:
         outcome = f"the backup is already marked as damaged; {_way_out(source)}"
-    except StorageError as refused:
+    except StorageError as failure:
         verify = source.command("verify", short_name(key))
         command = verify if type(error) in WRONG_BYTES else "this command again"
         outcome = (
-            f"the backup still counts as good, because the damage could not be recorded ({refused.why}); "
+            f"the backup still counts as good, because the damage could not be recorded ({failure.why}); "
             f"to record it, use credentials with write permission, and run {command}"
         )
     else:
         outcome = f"the backup is now marked as damaged, and no longer counts as good; {_way_out(source)}"
-        if warning := exempt_if_pinned(store, key, record):
+        if warning := exempt_if_pinned(store, key, mark_key):
             source.context.reporter.report(f"warning: {key} is marked as damaged; {warning}")
     return type(error)(error.doing, error.why, hint=f"{error.hint}; {outcome}", details=error.details)
 
 
 def recorded_damage(source: SnapshotSource) -> DamagedBackup | None:
-    """The newest record of damage that counts, or None. Raises VerificationError for an invalid record."""
+    """Return the backup's newest `damaged` mark in force, or None. Raises VerificationError if invalid."""
     for name in reversed(_names_of(source)):
         with suppress(ObjectNotFoundError):
             return read_statement(source.store, name, DamagedBackup).predicate
@@ -82,13 +85,16 @@ def recorded_damage(source: SnapshotSource) -> DamagedBackup | None:
 
 
 def damage_inside(source: SnapshotSource) -> DamagedBackup | None:
-    """A record of damage that the keys or a server showed. None if there are only those of wrong bytes."""
-    records = (damaged for _, damaged in _records_of(source) if damaged)
-    return next((damaged for damaged in records if not _is_for(damaged, WRONG_BYTES)), None)
+    """Return a mark for damage that only keys or a server can detect. None if all are for corrupt bytes."""
+    marks = (damaged for _, damaged in _records_of(source) if damaged)
+    return next((damaged for damaged in marks if not _is_for(damaged, WRONG_BYTES)), None)
 
 
 def shares_damage(damaged: DamagedBackup, original: Receipt | None, copy: Receipt | None) -> bool:
-    """Whether such damage of a backup is in its copy, too. A wrong encryption is only in the same bytes."""
+    """Whether a backup's content damage also affects its copy.
+
+    A faulty encryption does only if the two objects are identical.
+    """
     if original is None or copy is None:
         return False
     if _is_for(damaged, [DecryptedDiffersError]):
@@ -97,7 +103,7 @@ def shares_damage(damaged: DamagedBackup, original: Receipt | None, copy: Receip
 
 
 def still_bad(source: SnapshotSource, damaged: DamagedBackup) -> VerificationError:
-    """The error for a backup with whole bytes, in which `prove` or a drill found damage."""
+    """Build the error for a backup with intact bytes, in which `prove` or a drill found damage."""
     why = f"its checksums match, but it was found damaged on {damaged.found:%Y-%m-%d} ({damaged.reason})"
     check = (
         "verify --identity"
@@ -113,34 +119,34 @@ def _way_out(source: SnapshotSource) -> str:
     if source.recorder and (repair := source.recorder.describe_repair(source.stored.key)):
         return repair
     discard = f"bao-backup discard {name}"
-    # A command may read all targets, but `discard` takes the primary one unless it is told otherwise.
+    # A command may read all targets, but `discard` defaults to the primary one.
     if source.recorder and source.recorder.target_name != PRIMARY:
         discard += f" --target-name {source.recorder.target_name}"
     return f"repair it with bao-backup copy from a secondary target, or else run {discard}"
 
 
 def clear_damage(source: SnapshotSource, *ruled_out: type[VerificationError]) -> DamagedBackup | None:
-    """Delete the records of damage whose reason a check has now ruled out. Returns a record that stays.
+    """Delete the `damaged` marks whose reason a check has ruled out. Returns a remaining mark, if any.
 
     Raises StorageError.
     """
     if source.receipt is None:
         return None
-    stays = None
+    remaining = None
     for name, damaged in _records_of(source):
         if damaged and not _is_for(damaged, ruled_out):
-            stays = damaged
+            remaining = damaged
             continue
         if damaged:
             _keep_in_history(source, name)
         try:
             delete_mark(_store_of(source), attestation_key(*name))
         except StorageDeniedError:
-            # For a replaced object, the caller's statement `verified` ends the record, too.
+            # If the object was replaced, the caller's `verified` attestation overrides the mark anyway.
             replaced = source.stored.modified - name.moment >= SAME_OBJECT
             if not (replaced and damaged and _is_for(damaged, (*WRONG_BYTES, DecryptedDiffersError))):
                 raise
-    return stays
+    return remaining
 
 
 def _keep_in_history(source: SnapshotSource, name: AttestationName) -> None:
@@ -155,7 +161,7 @@ def _is_for(damaged: DamagedBackup, errors: Iterable[type[VerificationError]]) -
 
 
 def _records_of(source: SnapshotSource) -> Iterator[tuple[AttestationName, DamagedBackup | None]]:
-    """The records of damage that count. None stands for an invalid one, which names no reason."""
+    """Yield the backup's `damaged` marks in force. The predicate of an invalid mark is None."""
     for name in _names_of(source):
         try:
             yield name, read_statement(source.store, name, DamagedBackup).predicate
@@ -166,18 +172,25 @@ def _records_of(source: SnapshotSource) -> Iterator[tuple[AttestationName, Damag
 
 
 def _names_of(source: SnapshotSource) -> list[AttestationName]:
-    """Where its records of damage may be, the oldest first. A name has the time that the object had then."""
-    key, folder = source.stored.key, source.stored.key.rpartition("/")[0]
-    own = AttestationName(key, AttestationKind.DAMAGED, source.stored.modified.replace(microsecond=0))
-    listed: list[str] = []
-    with suppress(StorageDeniedError):  # reading a backup by its key needs no right to list
-        backups = catalogue(source.store.list(folder), folder)
-        listed = [name for each in backups if each.key == key and each.damaged for name in each.attestations]
-    return named_statements({*listed, attestation_key(*own)}, {AttestationKind.DAMAGED})
+    """Return the names under which the backup may have `damaged` marks, oldest first.
+
+    A mark is named after the object's modification time when the damage was found.
+    """
+    key = source.stored.key
+    folder = key.rpartition("/")[0]
+    current_name = AttestationName(
+        key, AttestationKind.DAMAGED, source.stored.modified.replace(microsecond=0)
+    )
+    listed_keys: list[str] = []
+    with suppress(StorageDeniedError):  # reading a backup by its key needs no list permission
+        for backup in catalogue(source.store.list(folder), folder):
+            if backup.key == key and backup.damaged:
+                listed_keys.extend(backup.attestations)
+    return named_statements({*listed_keys, attestation_key(*current_name)}, {AttestationKind.DAMAGED})
 
 
 def _store_of(source: SnapshotSource) -> Store:
-    """The store of a backup with a receipt. A file has no receipt."""
+    """Return the source's store as a full `Store`. Only for a source with a receipt, which no file has."""
     return cast("Store", source.store)
 
 

@@ -1,9 +1,8 @@
-"""The one way to read a stored backup: every chunk is verified, and damage is confirmed and recorded.
+"""Reads and downloads stored backups: every chunk is verified, and damage is confirmed and recorded.
 
-A failure is the backup's fault only if a second reading returns the same bytes. Otherwise nothing is known.
-An encrypted backup is decrypted here, with the identities of the context.
-
-Downloads a backup, and verifies it at the same time.
+This is the only way to read a backup. A failure is blamed on the backup only if a second read returns the
+same bytes. Otherwise the backup counts as not checked. An encrypted backup is decrypted here, with the
+identities of the context.
 """
 
 from __future__ import annotations
@@ -55,12 +54,12 @@ _OF_FILES = "do not restore this file; get a complete one from the download comm
 def read_chunks(
     source: SnapshotSource, reader: ArchiveReader | None = None, *, piece: int = 0
 ) -> Generator[bytes, None, None]:
-    """Yield the chunks of a snapshot. Only a normal end means that it is whole, and equals its receipt.
+    """Yield the chunks of a snapshot. It is verified only once the generator ends without an error.
 
     Args:
         source: the snapshot.
         reader: verifies the chunks. Pass one to get the records, or the contents from its `finish`.
-        piece: the largest chunk to yield, in bytes. 0: as the store returns them.
+        piece: the largest chunk to yield. 0: as the store returns them.
 
     Raises:
         ArchiveError, StoredDiffersError: the snapshot is bad. A backup with a receipt is recorded as damaged.
@@ -68,8 +67,10 @@ def read_chunks(
     """
     reader = reader or ArchiveReader(counted=False)
     try:
-        decrypts = needs_identity(source.store, source.stored.key, source.context.identities)
-        yield from (_read_decrypted if decrypts else _read_plain)(source, reader, piece)
+        if needs_identity(source.store, source.stored.key, source.context.identities):
+            yield from _read_decrypted(source, reader, piece)
+        else:
+            yield from _read_plain(source, reader, piece)
     except (ArchiveError, StoredDiffersError, StorageError, IdentityError) as error:
         if source.failures is not None:
             source.failures.append(error)
@@ -87,29 +88,32 @@ def _read_plain(source: SnapshotSource, reader: ArchiveReader, piece: int) -> It
 
 
 def read_contents(source: SnapshotSource, reader: ArchiveReader | None = None) -> Contents:
-    """Read and verify a whole snapshot, and return its contents. Raises as `read_chunks`."""
+    """Read and verify a whole snapshot, and return its contents. Raises like `read_chunks`."""
     reader = reader or ArchiveReader()
     deque(read_chunks(source, reader), maxlen=0)
     return reader.finish()
 
 
 def read_ciphertext(source: SnapshotSource) -> Generator[bytes, None, None]:
-    """Yield an encrypted backup as it is stored. Only a normal end means that it equals its receipt.
+    """Yield an encrypted backup as it is stored, and compare it with its receipt at the end.
 
-    It needs no key. Raises as `read_chunks`.
+    It needs no key. Raises like `read_chunks`.
     """
     if source.receipt is None:
         raise _no_identity(source, "the backup is encrypted, and has no receipt to compare it with")
-    first = Tally()
-    yield from first.count(stored_chunks(source.store, source.stored, source.context))
+    tally = Tally()
+    yield from tally.count(stored_chunks(source.store, source.stored, source.context))
     try:
-        compare(source.receipt, first.fingerprint)
+        compare(source.receipt, tally.fingerprint)
     except StoredDiffersError as error:
-        raise _verdict_of_encrypted(source, first, error) from error
+        raise _verdict_of_encrypted(source, tally, error) from error
 
 
 def check_backup(source: SnapshotSource) -> Contents | None:
-    """Verify a backup as far as the identities allow. None: it was not decrypted. Raises as `read_chunks`."""
+    """Verify a backup, and return its contents. Raises like `read_chunks`.
+
+    If it is encrypted and there is no identity, only the ciphertext is verified, and the result is None.
+    """
     if source.context.identities or not needs_identity(source.store, source.stored.key, ()):
         return read_contents(source)
     deque(read_ciphertext(source), maxlen=0)
@@ -117,15 +121,15 @@ def check_backup(source: SnapshotSource) -> Contents | None:
 
 
 def verify_listed(source: SnapshotSource) -> None:
-    """Verify the whole snapshot after a listing of a part: a wrong bit in a path hides its record."""
+    """Verify the whole snapshot after listing a part of it: a flipped bit in a path hides its record."""
     read_contents(source, ArchiveReader(counted=False))
 
 
 @contextmanager
 def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Iterator[None]:
-    """Verify the whole snapshot before one of these errors is raised, and raise its damage instead.
+    """If the block raises one of `errors`, verify the whole snapshot, and raise any damage instead.
 
-    For work that reads only a part: there, a wrong bit looks like a wrong key or a missing secret.
+    This is for work that reads only a part, where a flipped bit looks like a wrong key or a missing secret.
     """
     try:
         yield
@@ -141,7 +145,7 @@ def unless_damaged(source: SnapshotSource, *errors: type[BaoBackupError]) -> Ite
 
 
 def unknown_format(source: SnapshotSource, error: BaoBackupError) -> NotASnapshotError:
-    """The error for a whole snapshot that cannot be parsed."""
+    """Build the error for an intact snapshot that cannot be parsed."""
     why = f"the checksums match, but the format is unknown: {error.why}"
     return NotASnapshotError(f"read {source.name}", why, hint="a newer bao-backup may support the format")
 
@@ -149,56 +153,73 @@ def unknown_format(source: SnapshotSource, error: BaoBackupError) -> NotASnapsho
 def _read_decrypted(source: SnapshotSource, reader: ArchiveReader, piece: int) -> Iterator[bytes]:
     if not source.context.identities:
         raise _no_identity(source, "the backup is encrypted, and no identity was given")
-    first, receipt = Tally(), source.receipt
-    stored = first.count(stored_chunks(source.store, source.stored, source.context))
+    tally = Tally()
+    receipt = source.receipt
+    ciphertext = tally.count(stored_chunks(source.store, source.stored, source.context))
     try:
-        with closing(decrypt(stored, source.context.identities, source.name)) as chunks:
+        with closing(decrypt(ciphertext, source.context.identities, source.name)) as chunks:
             yield from fed_chunks(chunks, reader, piece)
         contents = reader.finish()
         if receipt is not None:
-            compare(receipt, first.fingerprint)
+            compare(receipt, tally.fingerprint)
             compare(receipt.before_encryption(), contents)
     except (ArchiveError, StoredDiffersError, IdentityError) as error:
-        raise _verdict_of_encrypted(source, first, error) from error
+        raise _verdict_of_encrypted(source, tally, error) from error
 
 
 def _no_identity(source: SnapshotSource, why: str) -> IdentityError:
     recipients = source.receipt.recipients if source.receipt else ()
     names = ", ".join(map(short_recipient, recipients))
-    whom = f"; its recipients are {names}" if names else ""
-    return none_fits(f"read {source.name}", f"not checked: {why}{whom}", source.context.identities)
+    suffix = f"; its recipients are {names}" if names else ""
+    return none_fits(f"read {source.name}", f"not checked: {why}{suffix}", source.context.identities)
 
 
 def _verdict_of_encrypted(source: SnapshotSource, first: Tally, error: BaoBackupError) -> BaoBackupError:
-    """As `_verdict`. A wrong bit in the header looks like a wrong identity, so that is read again, too."""
-    doing, receipt, context = f"read {source.name}", source.receipt, source.context
-    stored, plain, again = Tally(), Tally(), _Beginning(first)
-    chunks = again.watch(stored.count(stored_chunks(source.store, source.stored, context)))
+    """Reread an encrypted object after a failure, record confirmed damage, and return the error to raise.
+
+    An IdentityError is reread, too: a flipped bit in the header looks like a wrong identity.
+    """
+    doing = f"read {source.name}"
+    receipt = source.receipt
+    context = source.context
+    ciphertext = Tally()
+    plaintext = Tally()
+    prefix_check = _Beginning(first)
+    chunks = prefix_check.watch(ciphertext.count(stored_chunks(source.store, source.stored, context)))
     try:
         context.reporter.report(f"{error.why}: reading it again to confirm")
         if context.identities:
             with suppress(ArchiveError, IdentityError):
-                deque(plain.count(decrypt(chunks, context.identities, source.name)), maxlen=0)
+                deque(plaintext.count(decrypt(chunks, context.identities, source.name)), maxlen=0)
         deque(chunks, maxlen=0)
         if receipt is not None and read_receipt(source.store, source.stored.key) != receipt:
             return ObjectChangedError(doing, "the receipt was replaced during the read")
     except StorageError as failure:
         return _unconfirmed(doing, error, failure)
-    if stored.size != source.stored.size or not again.same or (first.ended and first.size != stored.size):
+    if (
+        ciphertext.size != source.stored.size
+        or not prefix_check.same
+        or (first.ended and first.size != ciphertext.size)
+    ):
         return _unconfirmed(doing, error)
-    return _confirmed(source, error, stored.fingerprint, plain.fingerprint if plain.ended else None)
+    return _confirmed(
+        source, error, ciphertext.fingerprint, plaintext.fingerprint if plaintext.ended else None
+    )
 
 
 def _confirmed(
     source: SnapshotSource, error: BaoBackupError, stored: Fingerprint, plain: Fingerprint | None
 ) -> BaoBackupError:
-    """The verdict on an encrypted object that was read twice. `plain`: what it decrypts to, if it does."""
+    """Return the error for an encrypted object whose two reads agree, and record any damage.
+
+    `plain` is the fingerprint of the plaintext, or None if it could not be decrypted.
+    """
     receipt = source.receipt
     if receipt is not None:
         try:
             compare(receipt, stored)
-        except StoredDiffersError as wrong:
-            return record_damage(source, StoredDiffersError(wrong.doing, wrong.why, hint=_OF_STORES))
+        except StoredDiffersError as mismatch:
+            return record_damage(source, StoredDiffersError(mismatch.doing, mismatch.why, hint=_OF_STORES))
     if isinstance(error, IdentityError):
         return _no_identity(source, "none of the given identities can decrypt it")
     if receipt is None:
@@ -210,16 +231,18 @@ def _confirmed(
 
 
 class _Beginning:
-    """Finds out whether a second reading begins with the bytes of the first."""
+    """Checks whether a second read starts with the bytes of the first."""
 
     def __init__(self, first: ArchiveReader | Tally) -> None:
-        self._first, self._digest = first, hashlib.sha256()
+        self._first = first
+        self._digest = hashlib.sha256()
 
     def watch(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        left = self._first.size
+        """Pass the chunks through, hashing as many bytes as the first read returned."""
+        remaining = self._first.size
         for chunk in chunks:
-            self._digest.update(chunk[: max(left, 0)])
-            left -= len(chunk)
+            self._digest.update(chunk[: max(remaining, 0)])
+            remaining -= len(chunk)
             yield chunk
 
     @property
@@ -228,6 +251,7 @@ class _Beginning:
 
 
 def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None = None) -> StorageError:
+    """Build the "not checked" error for when the second read differed, or failed with `failure`."""
     why = f"not checked: the first read failed ({error.why}), and"
     if failure is None:
         return ReadingsDifferError(doing, f"{why} a second read did not confirm the failure")
@@ -238,21 +262,21 @@ def _unconfirmed(doing: str, error: BaoBackupError, failure: StorageError | None
 def _verdict(
     source: SnapshotSource, first: ArchiveReader, error: ArchiveError | StoredDiffersError
 ) -> BaoBackupError:
-    """The error to raise after a failed reading. Reads the object again, and records confirmed damage."""
+    """Reread a plain object after a failure, record confirmed damage, and return the error to raise."""
     doing = f"read {source.name}"
     try:
-        if source.receipt is None and (other := _other_format(source, error)):
-            return other
+        if source.receipt is None and (format_error := _other_format(source, error)):
+            return format_error
         source.context.reporter.report(f"{error.why}: reading it again to confirm")
-        same, whole = _read_again(source, first)
+        reads_agree, is_intact = _read_again(source, first)
         if source.receipt is not None and read_receipt(source.store, source.stored.key) != source.receipt:
             return ObjectChangedError(doing, "the receipt was replaced during the read")
     except StorageError as failure:
         return _unconfirmed(doing, error, failure)
-    # A first reading that only ended early has the same beginning as a whole second one.
-    if not same or (whole and isinstance(error, ArchiveTruncatedError | StoredDiffersError)):
+    # A first read that was merely cut short is also a prefix of an intact second read.
+    if not reads_agree or (is_intact and isinstance(error, ArchiveTruncatedError | StoredDiffersError)):
         return _unconfirmed(doing, error)
-    if whole:
+    if is_intact:
         return unknown_format(source, error)
     hint = _OF_STORES if source.store.location else _OF_FILES
     doing = f"verify {source.name}" if isinstance(error, ArchiveError) else error.doing
@@ -260,66 +284,74 @@ def _verdict(
 
 
 def _other_format(source: SnapshotSource, error: BaoBackupError) -> BaoBackupError | None:
-    """The error for data that is no plain snapshot of OpenBao or Vault. None if it begins as one."""
+    """Return an error if the data is not a plain OpenBao or Vault snapshot. None if it starts like one."""
     doing = f"read {source.name}"
     head = read_small(source.store, source.stored.key, HEAD_SIZE)[:HEAD_SIZE]
     if head.startswith(AGE_MAGIC) and source.stored.key.endswith(".snap.age"):
         return _no_identity(source, "the backup is encrypted, and no identity was given")
-    layers, consul, unrelated = find_wrapping(head)
-    if consul:
+    layers, is_consul, is_unrelated = find_wrapping(head)
+    if is_consul:
         hint = "restore it with consul snapshot restore; bao-backup reads Raft snapshots of OpenBao and Vault"
         return NotASnapshotError(doing, "this is a Consul snapshot", hint=hint)
-    if layers and not unrelated:
-        file, fetch = source.stored.key, ""
+    if layers and not is_unrelated:
+        file = source.stored.key
+        fetch = ""
         if source.store.location:
             file = file.rpartition("/")[2]
             fetch = f"{source.command('download', '--unverified', source.stored.key, f'./{file}')} && "
-        why = f"not checked: another program packed it ({', then '.join(each.name for each in layers)})"
+        why = f"not checked: another program packed it ({', then '.join(layer.name for layer in layers)})"
         if head.startswith(AGE_MAGIC):
             why += ", and no --identity is given"
         hint = f"unpack it, then use {unpacked_name(file)}: {fetch}{unpack_command(layers, file)}"
         return SnapshotPackedError(doing, why, hint=hint)
-    if unrelated or not GZIP_MAGIC.startswith(head[: len(GZIP_MAGIC)]):
+    if is_unrelated or not GZIP_MAGIC.startswith(head[: len(GZIP_MAGIC)]):
         hint = "this is not a snapshot, or is packed in an unknown format; the `file` command may identify it"
         return ArchiveError(f"verify {source.name}", error.why, hint=hint)
     return None
 
 
 def _read_again(source: SnapshotSource, first: ArchiveReader) -> tuple[bool, bool]:
-    """Whether the whole object arrives and begins with the bytes of `first`, and whether it is whole."""
-    reader, stored, again = ArchiveReader(counted=False), Tally(), _Beginning(first)
-    for chunk in again.watch(stored.count(stored_chunks(source.store, source.stored, source.context))):
+    """Read the object again, and return (whether the reads agree, whether the snapshot is intact).
+
+    They agree if the whole object arrives, and starts with the bytes of `first_read`.
+    """
+    reader = ArchiveReader(counted=False)
+    tally = Tally()
+    prefix_check = _Beginning(first)
+    for chunk in prefix_check.watch(tally.count(stored_chunks(source.store, source.stored, source.context))):
         if source.receipt is None:
             with suppress(ArchiveError):  # `finish` raises it again
                 reader.feed(chunk)
-    same = stored.size == source.stored.size and again.same
+    reads_agree = tally.size == source.stored.size and prefix_check.same
     if source.receipt is not None:  # a newer version may have verified a format that this one refuses
-        return same, stored.fingerprint == source.receipt.stored
+        return reads_agree, tally.fingerprint == source.receipt.stored
     try:
         reader.finish()
     except ArchiveError:
-        return same, False
-    return same, True
+        return reads_agree, False
+    return reads_agree, True
 
 
 def open_download(
     store: Readable, key: str, context: RunContext, recorder: Recorder | None = None
 ) -> SnapshotSource:
-    """The backup with its receipt. One without a readable receipt is only compared with its own checksums."""
-    stored, missing = find_object(store, key, recorder or Recorder()), f"{key} has no receipt"
+    """Open a backup for download. Without a readable receipt, only its own checksums are verified."""
+    stored = find_object(store, key, recorder or Recorder())
+    notice = f"{key} has no receipt"
     try:
         receipt = find_receipt(store, key)
     except ObjectArchivedError:
-        receipt, missing = None, f"warning: the receipt of {key} is archived"
+        receipt = None
+        notice = f"warning: the receipt of {key} is archived"
     if receipt is None:
-        context.reporter.report(f"{missing}: verified against its internal checksums only")
+        context.reporter.report(f"{notice}: verified against its internal checksums only")
     return SnapshotSource(store, stored, context, receipt, recorder)
 
 
 def download(source: SnapshotSource, write: Callable[[bytes], object]) -> Contents:
     """Pass each chunk to `write`. Returns the verified contents.
 
-    The written data is only complete after a normal return. Raises as `read_chunks` otherwise.
+    The written data is only complete after a normal return. Raises like `read_chunks` otherwise.
     """
     source.context.reporter.report(f"reading {source.name}")
     reader = ArchiveReader()
@@ -330,7 +362,8 @@ def download(source: SnapshotSource, write: Callable[[bytes], object]) -> Conten
 
 def download_unverified(store: Store, key: str, write: Callable[[bytes], object], context: RunContext) -> int:
     """Pass each chunk of any object to `write`, and return its size. For packed and damaged snapshots."""
-    stored, size = store.head(key), 0
+    stored = store.head(key)
+    size = 0
     for chunk in store.get(key, etag=stored.etag):
         context.cancellation.raise_if_cancelled()
         write(chunk)

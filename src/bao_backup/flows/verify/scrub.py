@@ -1,4 +1,4 @@
-"""Reads stored backups again in turn, and records when each was read."""
+"""Runs a scrub: verifies the stored backups that are due, and records when each was verified."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from bao_backup.flows.attestations.statements import read_statement
 from bao_backup.flows.storage.read import Readable, concurrently
 from bao_backup.flows.verify.verify import VerifiedBackup, VerifyFlow, failed_verdict
 
-#: Such backups are due again at each scrub. They cost nothing, or else they would take the whole budget.
+#: Failures that use none of the byte budget. Such backups are due at every scrub, and would exhaust it.
 _REFUSED = {error.reason for error in (ObjectArchivedError, StorageDeniedError, StorageKeyError)}
 
 
@@ -32,7 +32,7 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The backups that one scrub read, and those left for the next."""
 
     backups: tuple[VerifiedBackup, ...]
-    #: Failures of the backups that an earlier reading found damaged, and that this scrub did not read.
+    #: Failures of the backups that an earlier check found damaged, and that this scrub did not read.
     damaged: tuple[VerifiedBackup, ...] = ()
     #: How many more are due.
     postponed: int
@@ -40,9 +40,9 @@ class ScrubOutcome(Value, frozen=True, kw_only=True, omit_defaults=False):
     overdue: int
     #: The keys of due backups that were not read: they, or their receipts, are in an archive tier.
     archived: tuple[str, ...] = ()
-    #: When a backup was last read and was right, in this scrub or before it. None: not as far as it knows.
+    #: When a backup last passed a verification, in this scrub or before it. None if none is known.
     last_verified: datetime | None = None
-    #: Whether an objective required a reading, and no backup could be read.
+    #: Whether an objective required a verification, and no backup could be read.
     nothing_to_read: bool = False
     #: How many backups the cluster has in this target.
     stored: int = 0
@@ -55,52 +55,55 @@ def scrub(flow: VerifyFlow, plan: ScrubPlan) -> ScrubOutcome:
 
     Raises DeadlineError if there was no time for even one backup, InterruptedRunError after a signal.
     """
-    read: list[VerifiedBackup] = []
+    results: list[VerifiedBackup] = []
     archived = list(plan.archived)
-    left, spent = deque((*plan.chosen, *plan.postponed)), 0
+    pending = deque((*plan.chosen, *plan.postponed))
+    spent_bytes = 0
     try:
-        while left and fits(left[0], spent, plan.max_bytes):
-            (verified,) = flow.verify_all([left[0]])
-            backup = left.popleft()
-            spent += 0 if verified.reason in _REFUSED else backup.size
-            if verified.reason == ObjectArchivedError.reason:
+        while pending and fits(pending[0], spent_bytes, plan.max_bytes):
+            (result,) = flow.verify_all([pending[0]])
+            backup = pending.popleft()
+            if result.reason not in _REFUSED:
+                spent_bytes += backup.size
+            if result.reason == ObjectArchivedError.reason:
                 archived.append(backup)
             # Retention may delete a backup meanwhile. It deletes the receipt first, so none is lost.
-            elif verified.reason != ObjectNotFoundError.reason or backup.lost:
-                read.append(verified)
+            elif result.reason != ObjectNotFoundError.reason or backup.lost:
+                results.append(result)
     except DeadlineError:
-        if not read:
+        if not results:
             raise
-    beyond_plan = max(len(plan.postponed) - len(left), 0)
+    beyond_plan = max(len(plan.postponed) - len(pending), 0)
     return ScrubOutcome(
-        backups=tuple(read),
-        damaged=tuple(still_damaged(backup.key) for backup in (*left, *archived) if backup.damaged),
-        postponed=len(left),
+        backups=tuple(results),
+        damaged=tuple(still_damaged(backup.key) for backup in (*pending, *archived) if backup.damaged),
+        postponed=len(pending),
         overdue=max(plan.overdue - beyond_plan, 0),
         archived=tuple(backup.key for backup in archived),
         last_verified=plan.last_verified,
-        nothing_to_read=plan.at_least_one and not read,
+        nothing_to_read=plan.at_least_one and not results,
         stored=plan.stored,
     )
 
 
 def still_damaged(key: str) -> VerifiedBackup:
-    """The verdict on a backup that is recorded as damaged, and was not read again."""
+    """Return the failed verdict for a backup that is marked as damaged, and was not read again."""
     return failed_verdict(key, StoredDiffersError(f"verify {key}", "an earlier check found it damaged"))
 
 
 def trusted_readings(
     store: Readable, backups: Iterable[StoredBackup], trusted: Sequence[PublicKey], now: datetime
 ) -> dict[str, datetime]:
-    """When each backup was last read, by statements that a trusted key signed.
+    """Map each key to the time of its last `verified` attestation with a trusted signature.
 
-    Anyone who may write to the store could otherwise keep a backup from being read.
+    The default is the upload time. If unsigned attestations counted, anyone with write access could keep a
+    backup from being scrubbed. Returns an empty mapping without trusted keys.
     """
     if not trusted:
         return {}
     by_key = {backup.key: backup for backup in backups}
 
-    def last(key: str) -> datetime:
+    def last_verified(key: str) -> datetime:
         for moment in reversed(by_key[key].verified):
             try:
                 name = AttestationName(key, AttestationKind.VERIFIED, moment)
@@ -110,4 +113,4 @@ def trusted_readings(
                 continue
         return by_key[key].modified
 
-    return concurrently(last, list(by_key))
+    return concurrently(last_verified, list(by_key))

@@ -11,16 +11,16 @@ from bao_backup.flows.storage.read import Readable, read_receipt
 
 
 def find_wrong_sizes(store: Readable, backups: Iterable[StoredBackup]) -> list[str]:
-    """A line for each backup that its receipt does not confirm. Raises StorageError."""
-    faults = []
+    """Return a message for each backup whose receipt is invalid or has another size. Raises StorageError."""
+    problems = []
     for backup in backups:
         try:
             size = read_receipt(store, backup.key).size
         except (ObjectNotFoundError, ObjectArchivedError, ReceiptVersionError):
-            continue  # retention has deleted it since the listing, or nothing can be said of it
+            continue  # deleted by retention since the listing, or impossible to check
         except VerificationError as error:
-            faults.append(f"{backup.key} is not usable: {error.why}")
+            problems.append(f"{backup.key} is not usable: {error.why}")
         else:
             if size != backup.size:
-                faults.append(f"{backup.key} has {backup.size} bytes, but its receipt says {size}")
-    return faults
+                problems.append(f"{backup.key} has {backup.size} bytes, but its receipt says {size}")
+    return problems

@@ -1,4 +1,4 @@
-"""A snapshot in a store or a file, with what is needed to judge it and to record the verdict."""
+"""A snapshot in a store or a file, with what is needed to verify it and to record damage."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ from bao_backup.flows.storage.read import Readable, read_receipt
 
 @dataclass(frozen=True)
 class Recorder:
-    """How damage is recorded."""
+    """The settings for signing a `damaged` mark, and for the hints in the error."""
 
     #: The store's settings, for the commands that messages print.
     target: Target | None = None
     #: Loads the key that signs the record. It is called only when there is damage.
     signing_key: Callable[[], SigningKey | None] | None = None
-    #: By a backup's key: which other target has a good copy, and how to repair it from there. May be empty.
+    #: Given a backup's key, returns how to repair it from another target with a good copy, or "".
     describe_repair: Callable[[str], str] = lambda _key: ""
     #: The folder or file with the store's credentials, for the same commands. Empty: the environment.
     credentials: str = ""
@@ -40,16 +40,16 @@ class Recorder:
 
 @dataclass(frozen=True)
 class SnapshotSource:
-    """A stored snapshot that can be read several times, with `reading.read_chunks`."""
+    """A stored snapshot that can be read several times, with `reader.read_chunks`."""
 
     store: Readable
-    #: The object as it was found. A changed object is refused.
+    #: The object's metadata when it was found. Reads fail if it has changed since.
     stored: Stored
     context: RunContext
     #: None for a file, and for an object without a receipt. Neither counts as good, so nothing is recorded.
     receipt: Receipt | None = None
     recorder: Recorder | None = None
-    #: `read_chunks` adds its errors, so that `stand_ins.read_any` knows which copy failed.
+    #: `read_chunks` appends its errors, so that `flows.targets.failover` knows which copy failed.
     failures: list[BaoBackupError] | None = field(default=None, compare=False)
 
     @property
@@ -58,12 +58,12 @@ class SnapshotSource:
         return f"{self.store.location}/{self.stored.key}" if self.store.location else self.stored.key
 
     def command(self, name: str, *arguments: str) -> str:
-        """The shell command `bao-backup NAME ARGUMENTS`, with the options that select this store."""
+        """Format the shell command `bao-backup NAME ARGUMENTS`, with the options that select this store."""
         target = self.recorder.target if self.recorder else None
         options: tuple[str, ...] = ()
         if target is not None and is_backup_key(self.stored.key):
-            *before, namespace, cluster, _ = self.stored.key.split("/")
-            url = format_target_url(replace(target, path_prefix="/".join(before)))
+            *prefix_parts, namespace, cluster, _ = self.stored.key.split("/")
+            url = format_target_url(replace(target, path_prefix="/".join(prefix_parts)))
             options = ("--target", url, "--cluster", f"{namespace}/{cluster}")
         elif target is not None:
             options = ("--target", format_target_url(target))
@@ -73,7 +73,7 @@ class SnapshotSource:
 
 
 def find_object(store: Readable, key: str, recorder: Recorder) -> Stored:
-    """As `store.head`. The error for a lost backup names the target that still has it."""
+    """Return the object's metadata. If it is missing, the error's hint names a target that still has it."""
     try:
         return store.head(key)
     except ObjectNotFoundError as error:
@@ -83,9 +83,9 @@ def find_object(store: Readable, key: str, recorder: Recorder) -> Stored:
 
 
 def find_receipt(store: Readable, key: str) -> Receipt | None:
-    """The receipt of the object `key`. None if it has none. Raises as `read_receipt` otherwise."""
+    """Read the receipt of the object `key`, or return None if it has none. Raises like `read_receipt`."""
     if not store.location or not is_backup_key(key):
-        return None  # a file, or another tool's snapshot: a .json beside it is not ours
+        return None  # a file, or another tool's snapshot: a .json next to it is not a receipt
     try:
         return read_receipt(store, key)
     except ObjectNotFoundError:
@@ -95,7 +95,7 @@ def find_receipt(store: Readable, key: str) -> Receipt | None:
 def open_source(
     store: Readable, stored: Stored, context: RunContext, recorder: Recorder | None = None
 ) -> SnapshotSource:
-    """The snapshot with its receipt. An unreadable receipt is a warning: the backup may still be whole."""
+    """Open a snapshot with its receipt. An unreadable receipt only warns: the backup may be intact."""
     try:
         receipt = find_receipt(store, stored.key)
     except (StorageError, VerificationError) as error:

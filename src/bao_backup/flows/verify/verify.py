@@ -1,7 +1,7 @@
-"""Reads stored backups again and verifies them. Adopts those without a receipt.
+"""Verifies stored backups by reading them back. Adopts those without a receipt.
 
-The result is written beside the backup: when it was verified, or that it is damaged. A damaged backup does
-not count as good until a later reading succeeds.
+The result is stored next to the backup as a `verified` or `damaged` attestation. A damaged backup does not
+count as good until a later verification succeeds.
 """
 
 from __future__ import annotations
@@ -44,22 +44,22 @@ _TOOL = f"bao-backup {__version__}"
 
 
 class VerifyVerdict(StrEnum):
-    """The result of reading a backup again."""
+    """The result of verifying or copying a backup."""
 
     PROVEN = "Proven"
     ADOPTED = "Adopted"
-    #: Read here, and stored whole in a second target.
+    #: Verified in this target, and stored intact in another one.
     COPIED = "Copied"
     FAILED = "Failed"
 
     @property
     def label(self) -> str:
-        """The verdict in a table. JSON has the value."""
+        """The verdict as tables show it. JSON uses the enum's value."""
         return Level.VERIFIED.capitalize() if self is VerifyVerdict.PROVEN else self.value
 
 
 class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """One backup, read again."""
+    """The verification result for one backup."""
 
     key: str
     verdict: VerifyVerdict
@@ -76,7 +76,7 @@ class VerifiedBackup(Value, frozen=True, kw_only=True, omit_defaults=False):
 def verdicts_of(
     backups: Iterable[StoredBackup], read: Callable[[StoredBackup], VerifiedBackup]
 ) -> Iterator[VerifiedBackup]:
-    """Yield what `read` returns for each backup. A failure does not stop the others, but a signal does."""
+    """Yield the verdict of `check` for each backup. A failure does not stop the others, but a signal does."""
     for backup in backups:
         try:
             yield read(backup)
@@ -87,7 +87,7 @@ def verdicts_of(
 
 
 def failed_verdict(key: str, error: BaoBackupError) -> VerifiedBackup:
-    """The verdict on a backup with this error."""
+    """Build the failed verdict for a backup from this error."""
     return VerifiedBackup(
         key=key,
         verdict=VerifyVerdict.FAILED,
@@ -109,7 +109,7 @@ class VerifyFlow:
         signing_key: SigningKey | None = None,
         recorder: Recorder | None = None,
     ) -> None:
-        """`signing_key` signs what is written beside the backups. `recorder` words the next steps."""
+        """`signing_key` signs the attestations. `recorder` supplies the hints for a damaged backup."""
         self._namespace = namespace
         self._name = name
         self._store = store
@@ -118,14 +118,15 @@ class VerifyFlow:
         self._recorder = replace(recorder or Recorder(), signing_key=lambda: signing_key)
 
     def verify_all(self, backups: Iterable[StoredBackup]) -> Iterator[VerifiedBackup]:
-        """Yield a verdict for each backup, as `verdicts_of`."""
+        """Verify the backups, and yield a verdict for each. A failure does not stop the others."""
         return verdicts_of(backups, lambda backup: self.verify(backup.key, damaged=_has_damage(backup)))
 
     def verify(self, key: str, *, damaged: bool = False) -> VerifiedBackup:
         """Verify the stored bytes of `key` and its receipt. Write a receipt if there is none.
 
-        `damaged`: it is recorded as damaged. It counts as good again if its bytes were the reason, and are
-        whole now. Raises as `read_chunks`, and VerificationError for damage that bytes cannot rule out.
+        Pass `damaged` if the backup has a `damaged` mark. The mark is cleared if it was for corrupt bytes
+        that are intact now. Raises like `read_chunks`, and VerificationError for damage that intact bytes do
+        not rule out.
         """
         store = self._store
         self._context.reporter.report(f"reading {store.location}/{key}")
@@ -148,8 +149,8 @@ class VerifyFlow:
         assert source.receipt is not None  # noqa: S101 - without one, only the contents verify a backup
         decrypted = contents is not None and is_encrypted(key)
         ruled_out = (*WRONG_BYTES, DecryptedDiffersError) if decrypted else WRONG_BYTES
-        if damaged and (stays := clear_damage(source, *ruled_out)):
-            raise still_bad(source, stays)
+        if damaged and (remaining_damage := clear_damage(source, *ruled_out)):
+            raise still_bad(source, remaining_damage)
         return VerifiedBackup(
             key=key,
             verdict=VerifyVerdict.PROVEN if receipt is not None else VerifyVerdict.ADOPTED,
@@ -160,7 +161,7 @@ class VerifyFlow:
         )
 
     def _record(self, stored: Stored, sha256: str, *, decrypted: bool) -> str:
-        """Write when the backup was read. Returns why that failed; empty if it did not."""
+        """Write the `verified` attestation. Returns a message if that fails, and "" otherwise."""
         try:
             now = self._context.clock.now()
             record_reading(self._store, stored, sha256, now, self._signing_key, decrypted=decrypted)
@@ -169,13 +170,14 @@ class VerifyFlow:
         return ""
 
     def _adopt(self, stored: Stored, contents: Contents) -> Receipt:
+        """Write and return a receipt for a verified snapshot that has none."""
         key = stored.key
         if is_encrypted(key):  # an age file does not name its recipients
-            read = read_back(self._store, stored, self._context)
-            contents = EncryptedContents(**asdict(contents), stored=read, recipients=())
-        proven = Verification(level=VerifyLevel.FULL, time=self._context.clock.now())
+            fingerprint = read_back(self._store, stored, self._context)
+            contents = EncryptedContents(**asdict(contents), stored=fingerprint, recipients=())
+        verification = Verification(level=VerifyLevel.FULL, time=self._context.clock.now())
         cluster = identity_of(self._namespace, self._name, None)
-        receipt = adopted_receipt(key, contents, cluster, proven, _TOOL)
+        receipt = adopted_receipt(key, contents, cluster, verification, _TOOL)
         try:
             self._store.create(receipt_key(key), encode_receipt(receipt))
         except ObjectExistsError:
@@ -184,5 +186,5 @@ class VerifyFlow:
 
 
 def _has_damage(backup: StoredBackup) -> bool:
-    """Whether a record of damage counts, or will count once the backup has a receipt again."""
+    """Whether a `damaged` mark is in force, or will be once the backup has a receipt again."""
     return not backup.proven and bool(named_statements(backup.attestations, {AttestationKind.DAMAGED}))
