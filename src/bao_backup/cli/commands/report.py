@@ -1,4 +1,4 @@
-"""`bao-backup report`: what the store proves about a cluster's backups, for an auditor."""
+"""`bao-backup report`: prints the audit report on a cluster's backups."""
 
 from __future__ import annotations
 
@@ -69,45 +69,52 @@ the key of each signature.
 def report_command(*, source: ClusterSelection, output: str, since: str) -> int:
     """Report which backups were taken, verified, opened and drilled, with the measured RPO and RTO."""
     now = datetime.now(UTC)
-    begin = parse_moment(since, now)
-    if begin >= now:
+    period_start = parse_moment(since, now)
+    if period_start >= now:
         raise ConfigurationError(f"read --since {since!r}", "expected a time in the past")
 
-    def report_of(there: ClusterSelection) -> Report:
-        selected = select_backups(there, tiers=True)
-        return ReportFlow(selected.store, selected.trusted, begin, now).make(
-            selected.prefix, selected.backups(LogReporter())
-        )
+    def build_report(selection: ClusterSelection) -> Report:
+        selected = select_backups(selection, tiers=True)
+        flow = ReportFlow(selected.store, selected.trusted, period_start, now)
+        return flow.make(selected.prefix, selected.backups(LogReporter()))
 
     if output == "html":
-        return _print_page(source, report_of)
-    (print_json if output == "json" else _print)(report_of(source))
+        return _print_page(source, build_report)
+    report = build_report(source)
+    if output == "json":
+        print_json(report)
+    else:
+        _print(report)
     return 0
 
 
 def _print_page(source: ClusterSelection, report_of: Callable[[ClusterSelection], Report]) -> int:
-    """One page for all targets. It begins with the first that answers, and names those that do not."""
+    """Print one HTML page for all targets, and return the exit code.
+
+    The page starts with the first target that responds, and names those that do not.
+    """
     from bao_backup.pages.report import format_page
 
     names = secondary_names(source)
     reports: dict[str, Report | str] = {}
-    code = 0
+    exit_code = 0
     for name in (PRIMARY, *names):
         try:
             reports[name] = report_of(replace(source, target_name=name) if names else source)
         except BaoBackupError as error:
             if not names or isinstance(error, InterruptedRunError):
                 raise
-            failure = print_error(error, verbose=False)
-            reports[name], code = error.message, code or failure
+            error_code = print_error(error, verbose=False)
+            reports[name] = error.message
+            exit_code = exit_code or error_code
     for name, report in reports.items():
         if isinstance(report, Report):
-            others = {other: each for other, each in reports.items() if other != name}
+            others = {other: result for other, result in reports.items() if other != name}
             config = source.config if source.target is None else None
             with open_document(config, source.cluster) if config else nullcontext() as document:
                 write_out(format_page(report, document, others, name))
             break
-    return code
+    return exit_code
 
 
 def _print(report: Report) -> None:
@@ -122,8 +129,8 @@ def _print(report: Report) -> None:
         text="WHY",
         optional=("SIZE", "SIGNED BY"),
     )
-    of_deleted = ("", ("Time", "Check", "Result", "Deleted backup", "Why"), deleted_checks(report))
-    for _, columns, rows in (of_deleted, *further_tables(report)):
+    deleted_table = ("", ("Time", "Check", "Result", "Deleted backup", "Why"), deleted_checks(report))
+    for _, columns, rows in (deleted_table, *further_tables(report)):
         if rows:
             write_out("")
             print_table([column.upper() for column in columns], rows, text=columns[-1].upper())

@@ -27,11 +27,11 @@ from bao_backup.flows.verify.verify import VerifiedBackup, VerifyVerdict
 
 
 class Role(Enum):
-    """What the source of a route is. That limits what it may change in the destination."""
+    """The role of a route's source, which limits what it may change in the destination."""
 
-    #: Everything follows it, also `accept` and `unpin`.
+    #: Everything propagates from it, including `accept` and `unpin`.
     PRIMARY = auto()
-    #: A person has named it as the source. It ends no hold.
+    #: The user named it as the source. It releases no hold.
     SECONDARY = auto()
     #: It only adds the backups that it took itself.
     FALLBACK = auto()
@@ -48,7 +48,7 @@ class Route:
     #: Those of `backups` that the destination should have.
     wanted: Sequence[StoredBackup]
     copies: Sequence[StoredBackup]
-    #: Whether a person copies from a secondary target into the primary one.
+    #: Whether the user is copying from a secondary target into the primary one.
     repairs_primary: bool = False
 
     @property
@@ -66,37 +66,40 @@ class Route:
 
 @dataclass(frozen=True)
 class RouteOutcome:
-    """What one route did."""
+    """The result of copying along one route."""
 
     verdicts: list[VerifiedBackup]
-    #: Why it ended before all were copied.
+    #: The error that interrupted the route before all backups were copied.
     error: BaoBackupError | None
     warnings: tuple[str, ...]
     #: How many of the wanted backups have no copy because they are not good.
     left_out: int
     #: How many were not copied completely, because they are in an archive tier.
     archived: int
-    #: How many of `left_out` are damaged or lost.
+    #: How many of `skipped` are damaged or lost.
     broken: int
 
 
 def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool) -> RouteOutcome:
-    """Copy what the destination lacks. There, a copy that lost more than `percent` of a mount is marked.
+    """Copy the missing backups to the destination. A copy that lost over `percent` of a mount is marked.
 
-    A `routine` copy does not repeat that a new recipient cannot open earlier copies: that lasts for months.
+    A `routine` copy omits the warning that a new recipient cannot decrypt earlier copies, which would repeat
+    for months.
     """
-    source, destination, target = route.source, route.destination, route.destination.target
-    there = {plain_key(copy.key) for copy in route.copies if copy.good}
-    left_out = [backup for backup in route.wanted if not backup.good and plain_key(backup.key) not in there]
+    source = route.source
+    destination = route.destination
+    target = destination.target
+    good_copy_keys = {plain_key(copy.key) for copy in route.copies if copy.good}
+    skipped = [
+        backup for backup in route.wanted if not backup.good and plain_key(backup.key) not in good_copy_keys
+    ]
     # An object without a receipt never was a backup, and may stay for ever.
-    broken = sum(backup.damaged or backup.lost for backup in left_out)
-    warnings = (
-        [f"skipped: {count_in_words(broken, 'damaged or lost backup')} (see bao-backup list)"]
-        if broken
-        else []
-    )
-    if len(left_out) > broken:
-        context.reporter.report(describe_left_out(len(left_out)))
+    broken = sum(backup.damaged or backup.lost for backup in skipped)
+    warnings = []
+    if broken:
+        warnings.append(f"skipped: {count_in_words(broken, 'damaged or lost backup')} (see bao-backup list)")
+    if len(skipped) > broken:
+        context.reporter.report(describe_left_out(len(skipped)))
     authority = None if route.role is Role.FALLBACK else source.store
     flow = CopyFlow(
         source.store,
@@ -124,39 +127,43 @@ def copy_along(route: Route, percent: int, context: RunContext, *, routine: bool
     if interrupted is None and route.role is Role.PRIMARY:
         warnings += _pass_on_releases(route, percent, context)
     copied = [verified.key for verified in verdicts if verified.verdict is VerifyVerdict.COPIED]
-    earlier = () if routine and target.recipients else route.copies
+    earlier_copies = () if routine and target.recipients else route.copies
     warnings += recipient_warnings(
-        destination.store, target.recipients, route.wanted, earlier, copied, context
+        destination.store, target.recipients, route.wanted, earlier_copies, copied, context
     )
     warnings += _describe_broken_twins(route, copied)
-    done = {verified.key for verified in verdicts}
-    error = _explained(interrupted, destination, sum(backup.key not in done for backup in missing))
+    attempted = {verified.key for verified in verdicts}
+    error = _explained(interrupted, destination, sum(backup.key not in attempted for backup in missing))
     # Old backups are archived by design. Without a copy of the newest one, the copy has failed.
-    newest = {backup.key for backup in newest_good(route.wanted) if plain_key(backup.key) not in there}
-    archived = {
-        verified.key for verified in verdicts if verified.reason == ObjectArchivedError.reason
-    } - newest
+    uncopied_newest = {
+        backup.key for backup in newest_good(route.wanted) if plain_key(backup.key) not in good_copy_keys
+    }
+    archived = {verified.key for verified in verdicts if verified.reason == ObjectArchivedError.reason}
+    archived -= uncopied_newest
     if archived:
         count = count_in_words(len(archived), "archived backup")
         warnings.append(
             f"skipped: {count}, such as {max(archived)}; bao-backup verify KEY prints how to thaw one"
         )
     verdicts = [verified for verified in verdicts if verified.key not in archived]
-    return RouteOutcome(verdicts, error, tuple(warnings), len(left_out), len(archived), broken)
+    return RouteOutcome(verdicts, error, tuple(warnings), len(skipped), len(archived), broken)
 
 
 def list_backups(target: OpenTarget, prefix: str) -> tuple[StoredBackup, ...]:
-    """The cluster's backups in a target, newest first. Raises StorageError."""
+    """List the cluster's backups in a target, newest first. Raises StorageError."""
     return catalogue(target.store.list(prefix), prefix)
 
 
 def describe_left_out(count: int) -> str:
-    """That so many backups are not copied."""
+    """Return the message that `count` unusable backups are not copied."""
     return f"skipped: {count_in_words(count, 'unusable backup')} (see bao-backup list)"
 
 
 def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]:
-    """A target with recipients gets no plaintext, so its broken plain backups stay beside the new copies."""
+    """Yield a warning for each broken plaintext backup that remains next to its new encrypted copy.
+
+    A target with recipients gets no plaintext, so the copy cannot replace it.
+    """
     replaced = set(map(plain_key, copied)) if route.destination.target.recipients else set()
     for broken in route.copies:
         if broken.key in replaced and (broken.damaged or broken.lost):
@@ -168,6 +175,7 @@ def _describe_broken_twins(route: Route, copied: Sequence[str]) -> Iterator[str]
 
 
 def _verdicts(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
+    """Copy the backups, and unless the source is a fallback, attestations and damage. Yields verdicts."""
     if route.role is Role.FALLBACK:
         return flow.copy_all(route.missing)
     return chain(
@@ -181,15 +189,18 @@ def _verdicts(flow: CopyFlow, route: Route) -> Iterator[VerifiedBackup]:
 
 def _pass_on_releases(route: Route, percent: int, context: RunContext) -> list[str]:
     """Repeat `accept` and `unpin` in the destination. Returns warnings."""
-    source, store = route.source, route.destination.store
+    source = route.source
+    store = route.destination.store
     warnings = list(pass_on_releases(source.store, store, route.copies, source.trusted, context))
     if any(copy.marked for copy in route.copies):
-        # Those that are left are the destination's own, or still stand in the source.
-        standing = {plain_key(backup.key) for backup in route.backups if backup.marked}
+        # The remaining marks were either written by the destination, or are still in force in the source.
+        marked_in_source = {plain_key(backup.key) for backup in route.backups if backup.marked}
         copies = list_backups(route.destination, source.prefix)
-        own = [copy for copy in copies if copy.marked and plain_key(copy.key) not in standing]
+        locally_marked = [
+            copy for copy in copies if copy.marked and plain_key(copy.key) not in marked_in_source
+        ]
         warnings += pass_on_acceptances(
-            source.store, store, source.prefix, own, percent, source.trusted, context
+            source.store, store, source.prefix, locally_marked, percent, source.trusted, context
         )
     return list(dict.fromkeys(warnings))
 
@@ -197,7 +208,7 @@ def _pass_on_releases(route: Route, percent: int, context: RunContext) -> list[s
 def _explained(
     interrupted: InterruptedRunError | None, destination: OpenTarget, left: int
 ) -> BaoBackupError | None:
-    """A run that has no more time fails because of what is missing, and not as one that a person ended."""
+    """Convert a timeout with backups left to copy into CopiesMissingError. Return anything else as it is."""
     if not isinstance(interrupted, DeadlineError) or left <= 0:
         return interrupted
     why = f"{interrupted.why}, with {count_in_words(left, 'backup')} left to copy"

@@ -10,6 +10,9 @@ from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
 
 
 def destination_of(origin: SelectedBackups, into: OpenTarget, spec: BackupSpec | None = None) -> OpenTarget:
-    """The target `into`, with the recipients of what is written there. `spec` is the whole document's."""
-    described = [spec.at(name).target for name in spec.target_names] if spec else []
-    return replace(into, target=with_recipients(into.target, origin.target.target, described))
+    """Return `into` with the recipients that its backups must be encrypted to.
+
+    `spec` is the whole document's, with all its targets.
+    """
+    document_targets = [spec.at(name).target for name in spec.target_names] if spec else []
+    return replace(into, target=with_recipients(into.target, origin.target.target, document_targets))

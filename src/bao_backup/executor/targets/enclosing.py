@@ -1,4 +1,7 @@
-"""Finds the target around a printed location: a cluster's folder is PREFIX/NAMESPACE/NAME, not a target."""
+"""Finds the enclosing target when a user gives a cluster's or a namespace's folder as the target.
+
+Messages print a cluster's folder, PREFIX/NAMESPACE/NAME, which is easily mistaken for a target.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +51,7 @@ class EnclosingTarget(NamedTuple):
 
 
 def location_url(target: Target, folder: str) -> str:
-    """The URL of a folder in the target's store, with the options that reach it. It works as --target."""
+    """Return the URL of a folder in the target's store, with the store's options. It works as --target."""
     if target.provider.facts.remote:
         return format_target_url(replace(target, path_prefix=folder))
     path = f"{target.path.rstrip('/')}/{folder}".removesuffix("/") or "/"
@@ -56,24 +59,31 @@ def location_url(target: Target, folder: str) -> str:
 
 
 def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
-    """The target one or two levels above, if the backups in `opened` lie too high for a target. One LIST."""
-    own = opened.path_prefix
-    if opened.target.provider.facts.remote and not own:
+    """Return the enclosing target, if `opened` is really a cluster's or a namespace's folder.
+
+    That is so if it has backups less than two levels deep. Costs one LIST.
+    """
+    root = opened.path_prefix
+    if opened.target.provider.facts.remote and not root:
         return None
-    folders = backups_by_folder(opened.store, own)
-    depths = {folder: _depth(folder) - _depth(own) for folder in folders}
-    is_cluster = own in folders
-    high = [own] if is_cluster else sorted(folder for folder, depth in depths.items() if depth == 1)
-    named = {folder: cluster for folder in high if (cluster := _cluster_of(opened.target, folder))}
-    if not named:
+    folders = backups_by_folder(opened.store, root)
+    depths = {folder: _depth(folder) - _depth(root) for folder in folders}
+    is_cluster = root in folders
+    shallow_folders = (
+        [root] if is_cluster else sorted(folder for folder, depth in depths.items() if depth == 1)
+    )
+    clusters = {
+        folder: cluster for folder in shallow_folders if (cluster := _cluster_of(opened.target, folder))
+    }
+    if not clusters:
         return None
-    first = next(iter(named))
-    written = target_as_written(opened, first, folders[first])
+    first = next(iter(clusters))
+    original = target_as_written(opened, first, folders[first])
     return EnclosingTarget(
-        written or _split(opened.target, first, named[first]),
-        tuple(named.values()),
+        original or _split(opened.target, first, clusters[first]),
+        tuple(clusters.values()),
         is_cluster,
-        confirmed=written is not None,
+        confirmed=original is not None,
         has_nested=2 in depths.values(),
     )
 
@@ -81,20 +91,21 @@ def find_enclosing(opened: OpenTarget) -> EnclosingTarget | None:
 def refuse_cluster_folder(opened: OpenTarget) -> None:
     """Raise ConfigurationError if a backup would start to nest folders inside a cluster's folder."""
     with suppress(TimeoutError):  # the backup itself reports a store that does not respond
-        found = within(PROBE_SECONDS, lambda: find_enclosing(opened))
-        if found and found.is_cluster and found.confirmed and not found.has_nested:
-            why = f"this is the folder of the cluster {found.clusters[0]}, not a target"
+        enclosing = within(PROBE_SECONDS, lambda: find_enclosing(opened))
+        if enclosing and enclosing.is_cluster and enclosing.confirmed and not enclosing.has_nested:
+            why = f"this is the folder of the cluster {enclosing.clusters[0]}, not a target"
             raise ConfigurationError(
-                f"back up into {opened.location}", why, hint=f"open the target {found.url}"
+                f"back up into {opened.location}", why, hint=f"open the target {enclosing.url}"
             )
 
 
 def target_as_written(opened: OpenTarget, folder: str, backups: Sequence[StoredBackup]) -> Target | None:
-    """The target in which the backups of this folder have their keys. None if nothing tells.
+    """Infer the target that the backups in this folder were written to. None if that is unknown.
 
-    On a disk, only a receipt tells where the target's path ends and its path prefix begins.
+    On a disk, only a receipt shows where the target's path ends and its path prefix begins.
     """
-    target, cluster = opened.target, _cluster_of(opened.target, folder)
+    target = opened.target
+    cluster = _cluster_of(target, folder)
     if target.provider.facts.remote:
         return _split(target, folder, cluster)
     for backup in islice((backup for backup in backups if backup.proven), _MAX_RECEIPTS):
@@ -109,7 +120,10 @@ def target_as_written(opened: OpenTarget, folder: str, backups: Sequence[StoredB
 
 
 def _split(target: Target, folder: str, prefix: str) -> Target:
-    """The target in which `folder` is a cluster's. On a disk, `prefix` is the part that belongs to keys."""
+    """Return the target in which `folder` is a cluster's folder.
+
+    On a disk, `prefix` is the end of the path that belongs to the keys.
+    """
     if target.provider.facts.remote:
         return replace(target, path_prefix=_above_cluster(folder))
     path = _full_path(target, folder).removesuffix(f"/{prefix}")
@@ -117,7 +131,7 @@ def _split(target: Target, folder: str, prefix: str) -> Target:
 
 
 def _cluster_of(target: Target, folder: str) -> str:
-    """NAMESPACE/NAME: the last two parts of the folder. Empty if they cannot be that."""
+    """Return the folder's last two segments as NAMESPACE/NAME. Empty if they are not valid names."""
     names = _full_path(target, folder).split("/")[-2:]
     return "/".join(names) if len(names) == 2 and all(map(is_object_name, names)) else ""
 

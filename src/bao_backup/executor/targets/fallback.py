@@ -36,7 +36,7 @@ if TYPE_CHECKING:  # a manager's run reads no document
 class TargetLog:
     """What a backup from cron did in each target, for its notifications."""
 
-    #: Reads the targets whose last copy failed. They do not wait for their schedule.
+    #: Returns the targets whose last copy failed. They are retried without waiting for their schedule.
     failed_before: Callable[[], Collection[str]]
     #: All targets of the document.
     names: list[str] = field(default_factory=list)
@@ -62,11 +62,9 @@ def run_backups(
         def attempt(settings: RunSettings) -> RunOutcome:
             return execute_backup(settings, context, environment, Ports(store=_open_store), retry)
 
-        return (
-            attempt(loaded)
-            if isinstance(loaded, RunSettings)
-            else _everywhere(loaded, attempt, context, environment, targets)
-        )
+        if isinstance(loaded, RunSettings):
+            return attempt(loaded)
+        return _everywhere(loaded, attempt, context, environment, targets)
 
     return run_framed(
         load,
@@ -81,8 +79,8 @@ def run_backups(
 
 
 def _open_store(settings: RunSettings, environment: Mapping[str, str]) -> Store:
-    opening = partial(store_of, settings, environment)
-    return open_impatiently(opening, settings.target) if settings.has_fallback else opening()
+    connect = partial(store_of, settings, environment)
+    return open_impatiently(connect, settings.target) if settings.has_fallback else connect()
 
 
 def _everywhere(
@@ -92,26 +90,35 @@ def _everywhere(
     environment: Mapping[str, str],
     targets: TargetLog,
 ) -> RunOutcome:
-    """Each attempt and copy has its own deadline. Once a target has the backup, failures are warnings."""
+    """Back up into the first target that works, then copy the backup to the others.
+
+    Each attempt and each copy has its own deadline. Once a target has the backup, failures are only warnings.
+    """
     targets.names.extend({**runs.backups, **runs.copies})
-    tried: dict[str, RunOutcome] = {}
+    outcomes: dict[str, RunOutcome] = {}
     for name, settings in runs.backups.items():
         context.cancellation.limit(settings.deadline_seconds)
-        result, error = tried[name] = attempt(settings)
+        outcomes[name] = attempt(settings)
+        result, error = outcomes[name]
         targets.results[name] = result
         if not may_blame_target(result):
             break
-    failures = [_failure(target, each.result) for target, each in tried.items() if each.error]
+    failures = [_failure(target, outcome.result) for target, outcome in outcomes.items() if outcome.error]
     if error is not None:
-        first = tried[PRIMARY]
-        too = (f"the target {each.name} also failed: {each.message}" for each in failures[1:])
-        return first._replace(result=replace(first.result, warnings=(*too, *first.result.warnings)))
+        primary = outcomes[PRIMARY]
+        other_failures = (
+            f"the target {failure.name} also failed: {failure.message}" for failure in failures[1:]
+        )
+        return primary._replace(
+            result=replace(primary.result, warnings=(*other_failures, *primary.result.warnings))
+        )
     warnings = [
-        f"the target {each.name} failed, so the backup went to {name}: {each.message}" for each in failures
+        f"the target {failure.name} failed, so the backup went to {name}: {failure.message}"
+        for failure in failures
     ]
     result = replace(result, target="" if name == PRIMARY else name)
-    dead = {failure.name for failure in failures}
-    for target, copied in _copy_all(_with_repeats(runs, targets), name, dead, context, environment):
+    failed_targets = {failure.name for failure in failures}
+    for target, copied in _copy_all(_with_repeats(runs, targets), name, failed_targets, context, environment):
         targets.results[target] = copied
         if not copied.succeeded:
             failures.append(_failure(target, copied))
@@ -129,10 +136,10 @@ def _everywhere(
 
 
 def _with_repeats(runs: SlotRuns, targets: TargetLog) -> SlotRuns:
-    """The runs, with each failed copy due now: only a copy shows that its target is repaired."""
-    repeated = targets.failed_before() if any(run.schedule for run in runs.copies.values()) else ()
+    """Make each previously failed copy due now: only a copy shows that its target has recovered."""
+    to_retry = targets.failed_before() if any(run.schedule for run in runs.copies.values()) else ()
     copies = {
-        name: run._replace(schedule=None) if name in repeated else run for name, run in runs.copies.items()
+        name: run._replace(schedule=None) if name in to_retry else run for name, run in runs.copies.items()
     }
     return runs._replace(copies=copies)
 
@@ -142,7 +149,7 @@ def _copy_all(
 ) -> Iterator[tuple[str, Result]]:
     """Copy from the target `source`, which has the new backup, to all others that have not failed."""
     dead = set(dead)
-    # Fallbacks first: they hand their own backups to the primary target, and a dead one is asked only once.
+    # Fallbacks go first: they pass their backups to the primary target, and a dead one is tried only once.
     for name in sorted(runs.copies, key=lambda name: name not in runs.fallbacks):
         if name == source or name in dead:
             continue
@@ -150,7 +157,9 @@ def _copy_all(
         context.cancellation.limit(run.settings.deadline_seconds)
         started = context.clock.now()
         others = {
-            other: place for other, place in runs.fallbacks.items() if other not in {name, source, *dead}
+            other: location
+            for other, location in runs.fallbacks.items()
+            if other not in {name, source, *dead}
         }
         copy = partial(_copy, run, runs.fallbacks.get(source), others, started, context, environment)
         try:
@@ -158,8 +167,8 @@ def _copy_all(
         except Exception as error:  # noqa: BLE001 - the backup has succeeded, and the next target waits
             if isinstance(error, InterruptedRunError) and not isinstance(error, DeadlineError):
                 return
-            known = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
-            result = failed(known, started=started, finished=context.clock.now())
+            cause = error if isinstance(error, BaoBackupError) else InternalError.unforeseen("copy", error)
+            result = failed(cause, started=started, finished=context.clock.now())
             dead.add(name)
         yield name, result
 
@@ -172,7 +181,10 @@ def _copy(
     context: RunContext,
     environment: Mapping[str, str],
 ) -> Result:
-    """Copy from the primary target, or from the `fallback` that took its place, and from the other ones."""
+    """Run one copy, if it is due, from the primary target or from the `fallback` that replaced it.
+
+    The backups that `other_fallbacks` took are copied, too.
+    """
     from bao_backup.core.resolve.overrides import copies_with
     from bao_backup.executor.targets.copy_route import Role
     from bao_backup.executor.targets.selected import OpenTarget, SelectedBackups
@@ -180,14 +192,14 @@ def _copy(
 
     settings = run.settings
     if fallback is None:
-        first = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
+        source = OpenTarget(store_of(settings, environment), settings.target, settings.credentials)
     else:
-        first = copy.open_one_of_several(fallback, environment)
+        source = copy.open_one_of_several(fallback, environment)
     trusted = trusted_keys_of(settings.trusted_keys)
     selected = SelectedBackups(
-        first, settings.namespace, settings.name, settings.retention, trusted, settings.signing_key, settings
+        source, settings.namespace, settings.name, settings.retention, trusted, settings.signing_key, settings
     )
-    order = copy.CopyOrder(
+    request = copy.CopyOrder(
         selected,
         copy.open_second(settings, environment),
         copies_with(run.spec, Selection(), started),
@@ -197,12 +209,16 @@ def _copy(
         environment,
         routine=True,
     )
-    planned = copy.plan(order, context)
-    newest = max((each.modified for each in planned.copies if each.good), default=None)
-    waits = run.schedule is not None and newest is not None and run.schedule.next_after(newest) > started
-    if waits and planned.handover is None:
-        return copy.result_of(copy.not_due(order, planned), started, context.clock.now())
-    result = copy.result_of(copy.execute(order, planned, context), started, context.clock.now())
+    planned = copy.plan(request, context)
+    last_copied = max((backup.modified for backup in planned.copies if backup.good), default=None)
+    is_not_due = (
+        run.schedule is not None
+        and last_copied is not None
+        and run.schedule.next_after(last_copied) > started
+    )
+    if is_not_due and planned.handover is None:
+        return copy.result_of(copy.not_due(request, planned), started, context.clock.now())
+    result = copy.result_of(copy.execute(request, planned, context), started, context.clock.now())
     context.reporter.report(result.message)
     return result
 

@@ -1,4 +1,4 @@
-"""Notices a document whose target is a cluster's folder. It only warns: scheduled backups must go on."""
+"""Detects a document whose target is a cluster's folder. It only warns: scheduled backups must go on."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from bao_backup.ports import Store
 
 
 def describe_nesting(store: Store, settings: RunSettings) -> str:
-    """The warning, or else empty. Only a path that ends in the run's namespace and a name costs a request."""
+    """Return a warning if the run's target is really a cluster's folder, and "" otherwise.
+
+    Sends a request only if the target's path ends in the run's namespace and one more segment.
+    """
     target = settings.target
     parts = [part for part in f"{target.path}/{target.path_prefix}".split("/") if part]
     if parts[-2:-1] != [settings.namespace]:
@@ -19,12 +22,13 @@ def describe_nesting(store: Store, settings: RunSettings) -> str:
 
     opened = OpenTarget(store, target, settings.credentials)
     try:
-        found = within(PROBE_SECONDS, lambda: find_enclosing(opened))
+        enclosing = within(PROBE_SECONDS, lambda: find_enclosing(opened))
     except TimeoutError:
         return ""
-    if found is None or not (found.is_cluster and found.confirmed):
+    if enclosing is None or not (enclosing.is_cluster and enclosing.confirmed):
         return ""
+    cluster = enclosing.clusters[0]
     return (
-        f"the target {opened.location} is the folder of the cluster {found.clusters[0]}, so new backups are "
-        f"nested inside it, apart from the existing ones; remove {found.clusters[0]} from the end of its path"
+        f"the target {opened.location} is the folder of the cluster {cluster}, so new backups are "
+        f"nested inside it, apart from the existing ones; remove {cluster} from the end of its path"
     )

@@ -1,4 +1,4 @@
-"""Finds the backup of a restore among its cluster's targets."""
+"""Decides which of a cluster's targets a restore reads, and which one takes its safety backup."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from bao_backup.flows.verify.source import Recorder
 from bao_backup.ports import Store
 from bao_backup.wiring import credentials_for_commands, signing_key_of, trusted_keys_of
 
-#: Seconds that the primary target has to answer, before a fallback takes the safety backup.
+#: Seconds to wait for the primary target's response before a fallback takes the safety backup.
 SAFETY_GRACE_SECONDS = 10.0
 
 
@@ -35,20 +35,20 @@ class LocatedRestore(NamedTuple):
 
     #: Its source is the target of the first copy to read.
     settings: RestoreSettings
-    #: None: the source alone has the backup, or the error that says why not.
+    #: None if there is no failover: the source alone yields the backup, or the error that explains why not.
     copies: Copies | None = None
-    #: Those of the lookup. The list grows while the copies are read.
+    #: The lookup's warnings. The list grows while the copies are read.
     warnings: Sequence[str] = ()
-    #: The name of the target for the safety backup, if that is not the one that the settings asked for.
+    #: The name of the target for the safety backup, if it differs from the configured one.
     safety_target: str = ""
 
     def naming_targets(self, result: Result) -> Result:
-        """The result with the targets that supplied the backup and took the safety backup."""
+        """Return the result with the targets that supplied the backup and took the safety backup."""
         source = self.copies.current.target.name if self.copies else ""
         return replace(result, source_target=source, target=self.safety_target)
 
     def by_key(self) -> RestoreSettings:
-        """The settings that name the backup in its target, for work that needs no other copy."""
+        """Return settings that select the found backup by its key, for work that needs no failover."""
         if self.copies is None:
             return self.settings
         key = self.copies.current.backup.key
@@ -64,36 +64,36 @@ def locate(
     advice: Advice,
     former: str = "",
 ) -> LocatedRestore:
-    """Find the backup, and a target that answers for the safety backup.
+    """Find the backup to restore, and an available target for the safety backup.
 
-    `former` is the key of a safety backup that exists already: its target becomes that of safety backups.
-    Raises as `Lookup.find`, and the error of a silent target that may have a newer backup, if nobody is there
-    to judge that.
+    `safety_key` names an existing safety backup, whose target is then used for safety backups. Raises like
+    `Lookup.find`. An unattended restore also raises the error of an unavailable target that may have a newer
+    backup.
     """
-    first = settings.source
-    if first is None or not settings.other_sources:
+    primary = settings.source
+    if primary is None or not settings.other_sources:
         return LocatedRestore(settings)
     unmounted = _unmounted(settings)
     others = {other.name: other.location for other in settings.other_sources if other.name not in unmounted}
-    places = {PRIMARY: first} | others
-    deciding = {PRIMARY, *(other.name for other in settings.other_sources if other.fallback)}
-    named = [
+    locations = {PRIMARY: primary} | others
+    authoritative = {PRIMARY, *(other.name for other in settings.other_sources if other.fallback)}
+    named_targets = [
         NamedTarget(
             name,
-            place.target,
-            partial(open_store, place),
-            name in deciding,
+            location.target,
+            partial(open_store, location),
+            name in authoritative,
             Recorder(
-                place.target,
+                location.target,
                 partial(signing_key_of, settings),
-                credentials=credentials_for_commands(place.credentials),
+                credentials=credentials_for_commands(location.credentials),
                 target_name=name,
             ),
         )
-        for name, place in places.items()
+        for name, location in locations.items()
     ]
     warnings: list[str] = []
-    targets = Targets(named, first.prefix, context, warn=warnings.append)
+    targets = Targets(named_targets, primary.prefix, context, warn=warnings.append)
     lookup = Lookup(targets, trusted_keys_of(settings.trusted_keys), advice)
     try:
         copies = _find(settings, lookup)
@@ -105,21 +105,24 @@ def locate(
         return LocatedRestore(settings, None, warnings)
     if copies.current.target.name != PRIMARY:
         context.reporter.report(f"the backup is in the target {copies.current.target.name}")
-    safety, safety_target = settings.safety, ""
+    safety = settings.safety
+    safety_target = ""
     if former:
-        holder = lookup.named(former.removeprefix(f"{first.prefix}/"))
-        safety = places[holder.current.target.name] if holder else safety
-    elif safety == first and not targets.within_grace([PRIMARY], SAFETY_GRACE_SECONDS):
+        safety_copies = lookup.named(former.removeprefix(f"{primary.prefix}/"))
+        if safety_copies:
+            safety = locations[safety_copies.current.target.name]
+    elif safety == primary and not targets.within_grace([PRIMARY], SAFETY_GRACE_SECONDS):
         fallback = next(targets.as_they_answer(targets.deciding), None)
         if fallback is not None:
-            safety, safety_target = places[fallback.name], fallback.name
-    source = places[copies.current.target.name]
+            safety = locations[fallback.name]
+            safety_target = fallback.name
+    source = locations[copies.current.target.name]
     return LocatedRestore(replace(settings, source=source, safety=safety), copies, warnings, safety_target)
 
 
 @contextmanager
 def naming_unmounted(settings: RestoreSettings) -> Iterator[None]:
-    """Add to the error for a missing or damaged backup the targets that a Job could not search."""
+    """If the backup is missing or damaged, add the targets that a Job could not search to the hint."""
     try:
         yield
     except (StorageError, ArchiveError, StoredDiffersError) as error:
@@ -139,19 +142,21 @@ def _unmounted(settings: RestoreSettings) -> list[str]:
 
 
 def _find(settings: RestoreSettings, lookup: Lookup) -> Copies | None:
-    choice, targets = settings.choice, lookup.targets
+    """Find the backup that the settings select. None if the primary target alone must be searched."""
+    choice = settings.choice
+    targets = lookup.targets
     if choice.key:
         if folder_of(choice.key) not in {"", targets.prefix}:
             return None  # another cluster's backup, or another tool's: the targets' listings do not cover it
         return lookup.find(choice.key.rpartition("/")[2])
     targets.wait_for(targets.deciding)
-    silent = [name for name in targets.deciding if name in targets.silent]
-    if silent and settings.unattended:
-        error = targets.silent[silent[0]]
-        why = f"the target {silent[0]} may have a newer backup, but did not respond: {error.why}"
+    unavailable = [name for name in targets.deciding if name in targets.silent]
+    if unavailable and settings.unattended:
+        error = targets.silent[unavailable[0]]
+        why = f"the target {unavailable[0]} may have a newer backup, but did not respond: {error.why}"
         hint = "name a target with --target-name, or a backup with --key"
-        holder = lookup.describe_holder(LATEST, silent[0], choice.before)
+        location_hint = lookup.describe_holder(LATEST, unavailable[0], choice.before)
         raise type(error)(
-            "find the newest backup", why, hint="; ".join(filter(None, (hint, holder)))
+            "find the newest backup", why, hint="; ".join(filter(None, (hint, location_hint)))
         ) from error
     return lookup.find(LATEST, choice.before)

@@ -43,7 +43,7 @@ class OpenTarget:
     #: The settings of the store.
     target: Target
     credentials: CredentialFiles
-    #: Whether listings tell which backups are archived. That is slower.
+    #: Whether listings show which backups are archived. That is slower.
     tiers: bool = False
 
     def objects(self, prefix: str) -> Iterator[Stored]:
@@ -61,11 +61,11 @@ class OpenTarget:
         return f"{self.store.location}/{self.path_prefix}".rstrip("/")
 
     def announcing_listing(self, reporter: Reporter) -> AbstractContextManager[None]:
-        """Say that this target is awaited, if the block takes long."""
+        """Report that the command is waiting for this target, if the `with` block takes long."""
         return announcing_wait(reporter, lambda: f"{self.location} to list the backups")
 
     def clusters(self) -> tuple[ClusterBackups, ...]:
-        """Every cluster's backups, from one LIST. Clusters below a longer path prefix come last."""
+        """List every cluster's backups with one LIST. Clusters below a longer path prefix come last."""
         return catalogue_of_all(self.objects(self.path_prefix), self.path_prefix)
 
 
@@ -80,7 +80,7 @@ class SelectedBackups:
     retention: RetentionPolicy | None = None
     #: The keys that may sign backups. Empty: receipts need no signature.
     trusted: tuple[PublicKey, ...] = ()
-    #: The file of the key that signs. Empty where signing is not configured, or its key is not here.
+    #: The signing key's file. Empty if signing is not configured, or the key is not on this machine.
     signing_file: str = ""
     #: The settings of a run for this cluster. None without a document.
     settings: RunSettings | None = None
@@ -88,15 +88,16 @@ class SelectedBackups:
     listed: tuple[StoredBackup, ...] | None = None
     #: The document's `spec.backup`. None without a document.
     spec: BackupSpec | None = None
-    #: For the API: the private keys that decrypt them.
+    #: For the API: the private keys that decrypt the backups.
     identities: tuple[object, ...] = ()
     #: If this target was chosen among several: the keys that are damaged in the primary or a fallback one.
     damaged: tuple[str, ...] = ()
-    #: What the lookup among several targets found here, by the name that was asked for.
+    #: The backups that a lookup across targets has already found here, by the requested name.
     found: Mapping[str, StoredBackup] = field(default_factory=dict)
     #: The name of this target among the cluster's.
     target_name: str = PRIMARY
-    #: Opens the lookup among all of them, for errors that name a better one. It returns None for one target.
+    #: Opens the lookup across all targets, so that errors can name a better one. Returns None for a single
+    #: target.
     lookup: Callable[[], Lookup | None] = lambda: None
 
     @property
@@ -111,7 +112,7 @@ class SelectedBackups:
 
     @property
     def signing_key(self) -> SigningKey | None:
-        """The key that signs statements about the backups. Raises ConfigurationError for a wrong key."""
+        """The key that signs the backups' attestations. Raises ConfigurationError if it is invalid."""
         if not self.signing_file:
             return None
         from bao_backup.adapters.keys.ed25519 import read_signing_key
@@ -119,27 +120,27 @@ class SelectedBackups:
         return read_signing_key(Path(self.signing_file))
 
     def backups(self, reporter: Reporter | None = None) -> tuple[StoredBackup, ...]:
-        """The cluster's backups, newest first, from one LIST. The `reporter` is told of a long wait."""
+        """Return the cluster's backups, newest first, from one LIST. A long wait goes to `reporter`."""
         if self.listed is not None:
             return self.listed
         with self.target.announcing_listing(reporter) if reporter else nullcontext():
             return catalogue(self.target.objects(self.prefix), self.prefix)
 
     def find(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
-        """The backup that `key` names, or "latest". Raises as `flows.catalog.find.find_backup`."""
+        """Find the backup that `key` names, or "latest". Raises like `flows.catalog.find.find_backup`."""
         return self._find(find_backup, key, reporter or LogReporter())
 
     def find_readable(self, key: str, reporter: Reporter | None = None) -> StoredBackup:
-        """As `find`, or else another tool's snapshot with this key."""
+        """Find a backup like `find`, or else another tool's snapshot with this key."""
         return self._find(find_readable, key, reporter or LogReporter())
 
     def only_copy(self, backup: StoredBackup) -> Copies:
-        """A backup of this target, for readers that could go on with another copy."""
+        """Wrap a backup of this target as `FailoverCopies` that have no alternative copy."""
         target = ListedTarget(self.target_name, self.store, (), decides=True, recorder=self.recorder)
         return Copies(Found(target, backup))
 
     def describe_holder(self, key: str, before: datetime | None = None) -> str:
-        """Which other target has the backup `key`, or "latest", and how to read it there. May be empty."""
+        """Return a hint on which other target has `key` (or "latest"), and how to read it. May be empty."""
         lookup = self.lookup()
         return lookup.describe_holder(key, self.target_name, before) if lookup else ""
 
@@ -152,18 +153,19 @@ class SelectedBackups:
 
     @property
     def recorder(self) -> Recorder:
-        """How damage of these backups is recorded."""
+        """The settings for marking these backups as damaged."""
         credentials = credentials_for_commands(self.target.credentials)
         return Recorder(
             self.target.target, lambda: self.signing_key, self.describe_repair, credentials, self.target_name
         )
 
     def describe_repair(self, key: str) -> str:
-        """How to repair the backup `key` here from another target. Empty if none has a good copy."""
+        """Return a hint on repairing `key` from another target. Empty if none has a good copy."""
         lookup = self.lookup()
         return lookup.describe_repair(key, self.target_name) if lookup else ""
 
     def _find(self, find: Callable[..., StoredBackup], key: str, reporter: Reporter) -> StoredBackup:
+        """Resolve `key` with `find`. After a StorageError, add another target that has it to the hint."""
         if key in self.found:
             return self.found[key]
         self.refuse_other_store(key)
@@ -171,6 +173,6 @@ class SelectedBackups:
             with self.target.announcing_listing(reporter):
                 return find(self.store, self.prefix, self.backups(), key, self.trusted, reporter)
         except StorageError as error:
-            if holder := self.describe_holder(LATEST if key in {OLDEST, RANDOM} else key):
-                raise type(error)(error.doing, error.why, hint=f"{error.hint}; {holder}") from error
+            if location_hint := self.describe_holder(LATEST if key in {OLDEST, RANDOM} else key):
+                raise type(error)(error.doing, error.why, hint=f"{error.hint}; {location_hint}") from error
             raise

@@ -1,4 +1,4 @@
-"""The commands for stored backups: list, show, verify, download, inspect, prune, pin and unpin.
+"""The commands that show stored backups: list, show, inspect and diff.
 
-They need no manager, and none of them starts a backup. Start with `catalogue`.
+They need no manager and no unseal keys, and none of them takes or deletes a backup. Start with `list`.
 """

@@ -61,21 +61,22 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
         snapshots = Snapshots(source)
 
         def read_both() -> tuple[list[SnapshotSource], list[_Side]]:
-            sources = [snapshots.open(what, context)[1] for what in (first, second)]
+            sources = [snapshots.open(name, context)[1] for name in (first, second)]
             return sources, list(map(_read, sources))
 
         sources, (before, after) = snapshots.read(read_both)
-    if unread := dict.fromkeys(short_name(each.stored.key) for each in sources if each.receipt):
-        read = "receipt of {} was" if len(unread) == 1 else "receipts of {} were"
-        verify = f"to read a backup itself, run bao-backup verify {next(iter(unread))}"
-        print_message(f"only the {read.format(' and '.join(unread))} read; {verify}")
+    unread_ids = dict.fromkeys(short_name(snapshot.stored.key) for snapshot in sources if snapshot.receipt)
+    if unread_ids:
+        template = "receipt of {} was" if len(unread_ids) == 1 else "receipts of {} were"
+        verify = f"to read a backup itself, run bao-backup verify {next(iter(unread_ids))}"
+        print_message(f"only the {template.format(' and '.join(unread_ids))} read; {verify}")
     changes = area_changes(before.inventory, after.inventory)
     parts = part_changes(before.inventory, after.inventory)
     if output == "json":
         print_json({"before": before, "after": after, "areas": changes, "parts": parts})
         return
-    names, *facts = zip(("", *_FACTS), _facts(before), _facts(after), strict=True)
-    differing = [fact for fact in facts if fact[1] != fact[2]]
+    names, *properties = zip(("", *_FACTS), _facts(before), _facts(after), strict=True)
+    differing = [(label, old, new) for label, old, new in properties if old != new]
     if not differing and not changes and not parts:
         write_out("no difference")
         return
@@ -96,7 +97,7 @@ def diff_command(*, source: ClusterSelection, output: str, first: str, second: s
 
 
 def _read(source: SnapshotSource) -> _Side:
-    """The inventory from the receipt. A snapshot without one is read."""
+    """Take a backup's inventory from its receipt, or read the snapshot if it has none."""
     receipt = source.receipt
     if receipt is not None:
         if receipt.size != source.stored.size:
@@ -113,6 +114,7 @@ _FACTS = ("raft index", "servers", "newest version", "seal", "key generation", "
 
 
 def _facts(side: _Side) -> tuple[str, ...]:
+    """Return the backup's name, followed by its values in the order of `_PROPERTY_LABELS`."""
     inventory = side.inventory
     return (
         short_name(side.name).rpartition("/")[2],
@@ -127,13 +129,16 @@ def _facts(side: _Side) -> tuple[str, ...]:
 
 
 def _row(change: AreaChange) -> tuple[str, ...]:
-    state = (
-        "new" if not change.entries_before else "gone" if not change.entries_after else f"{-change.lost:+}"
-    )
-    grown = change.size_after - change.size_before
+    if not change.entries_before:
+        state = "new"
+    elif not change.entries_after:
+        state = "gone"
+    else:
+        state = f"{-change.lost:+}"
+    size_delta = change.size_after - change.size_before
     return (
         change.name,
         str(change.entries_after),
         state,
-        f"{'-' if grown < 0 else '+'}{size_in_words(abs(grown))}",
+        f"{'-' if size_delta < 0 else '+'}{size_in_words(abs(size_delta))}",
     )

@@ -53,29 +53,32 @@ def inspect_command(
     FILE is a snapshot on this machine. BACKUP is an ID from `list`, a key, or "latest".
     """
     with ExitStack() as stack:
-        contents, listed = _prove(what, source, stack, keys=keys, quiet=quiet)
+        contents, key_list = _prove(what, source, stack, keys=keys, quiet=quiet)
         if output == "json":
-            (listed.print_json if listed else print_json)({"contents": contents})
+            print_document = key_list.print_json if key_list else print_json
+            print_document({"contents": contents})
             return
         print_pairs(
             (("size", size_in_words(contents.size)), ("sha256", contents.sha256), ("checksums", "verified"))
         )
         write_out("")
         print_contents(contents.meta, contents.inventory)
-        if listed:
+        if key_list:
             write_out("")
-            listed.print_table()
+            key_list.print_table()
 
 
 def _prove(
     what: str, source: ClusterSelection, stack: ExitStack, *, keys: bool, quiet: bool
 ) -> tuple[Contents, KeyList | None]:
+    """Read and verify the snapshot. Returns its contents, and with `keys` the list of its storage keys."""
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
-        context, snapshots = RunContext(SystemClock(), stop, reporter), Snapshots(source)
+        context = RunContext(SystemClock(), stop, reporter)
+        snapshots = Snapshots(source)
 
         def attempt() -> tuple[Contents, KeyList | None]:
-            listed = stack.enter_context(KeyList()) if keys else None
-            reader = ArchiveReader(on_key=listed.note if listed else None)
-            return read_contents(snapshots.open(what, context)[1], reader), listed
+            key_list = stack.enter_context(KeyList()) if keys else None
+            reader = ArchiveReader(on_key=key_list.note if key_list else None)
+            return read_contents(snapshots.open(what, context)[1], reader), key_list
 
         return snapshots.read(attempt)

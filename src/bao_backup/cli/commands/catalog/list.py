@@ -1,6 +1,6 @@
-"""`bao-backup list`: reads the catalogue of backups from the store. It needs no manager.
+"""`bao-backup list`: prints the catalog of backups from the store. It needs no manager.
 
-`bao-backup list --others`: the snapshots that other tools stored in the target.
+With `--others`, it lists the snapshots that other tools stored in the target instead.
 """
 
 from __future__ import annotations
@@ -51,6 +51,7 @@ from bao_backup.flows.catalog.find import LATEST, describe_nearby, native_first
 from bao_backup.flows.catalog.unmanaged import describe_sharing
 from bao_backup.flows.retention.holds import describe_loss
 from bao_backup.flows.storage.long_wait import announcing_wait
+from bao_backup.flows.targets.listings import ListedTarget
 from bao_backup.flows.targets.lookup import Lookup
 from bao_backup.ports import Store
 from bao_backup.terminal.output import (
@@ -67,9 +68,10 @@ key_argument = click.argument("key", metavar="BACKUP")
 
 
 def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) -> str:
-    """The most important fact about a backup. "stored", "pinned", "archived" and marked ones count.
+    """Return the most important state of a backup, for the STATE column.
 
-    With `signed_only`, one without any signature is "unsigned". Signatures are not checked.
+    "stored", "pinned", "archived", "shrunk" and "forked" backups count as good. With `signed_only`, a backup
+    without any signature is "unsigned". Signatures are not verified.
     """
     pinned = backup.pinned_until is not None and backup.pinned_until > now
     states = {
@@ -83,7 +85,7 @@ def state_in_words(backup: StoredBackup, now: datetime, *, signed_only: bool) ->
         "archived": backup.archived,
         "pinned": pinned,
     }
-    return next((state for state, is_so in states.items() if is_so), Level.STORED)
+    return next((state for state, applies in states.items() if applies), Level.STORED)
 
 
 def _is_signature(name: str) -> bool:
@@ -171,88 +173,100 @@ def _list_one(source: ClusterSelection, selection: Selection, output: str) -> No
         _list_across(lookup, selected, selection, output)
         return
     with announcing_wait(LogReporter(), lambda: f"{selected.target.location} to list the backups"):
-        every = selected.backups()
-    backups = _selected_of(every, selection, selected.store)
-    if sharing := describe_sharing(selected.store, of_one_slot(every)):
+        all_backups = selected.backups()
+    backups = _selected_of(all_backups, selection, selected.store)
+    if sharing := describe_sharing(selected.store, of_one_slot(all_backups)):
         print_message(f"warning: {sharing}")
-    if not every:
-        for remark in filter(
-            None, (describe_nearby(selected.store, selected.prefix), describe_others(selected.target))
-        ):
-            print_message(one_line(remark))
+    if not all_backups:
+        hints = (describe_nearby(selected.store, selected.prefix), describe_others(selected.target))
+        for hint in filter(None, hints):
+            print_message(one_line(hint))
     if output == "json":
         print_json(_as_json(selected.store.location, selected.prefix, backups, list(map(_entry, backups))))
         return
     rows = _rows(backups, signed_only=bool(selected.trusted))
     print_table(COLUMNS, rows, right=("SIZE",), optional=OPTIONAL)
     _print_total(backups, shlex.quote(location_url(selected.target.target, selected.prefix)))
-    _tell_left_out(len(every) - len(backups))
-    _tell_of_restore(selected.store, every)
+    _tell_left_out(len(all_backups) - len(backups))
+    _tell_of_restore(selected.store, all_backups)
     if count := sum(backup.archived for backup in backups):
         print_message(f"{count} archived: bao-backup download ID FILE prints the command that thaws one")
 
 
 def _selected_of(every: Sequence[StoredBackup], selection: Selection, store: Store) -> Sequence[StoredBackup]:
-    """The selected backups. Only --latest reads receipts, since they tell which backups were moved."""
+    """Return the selected backups. Only --latest reads receipts, to detect moved backups."""
     if not selection.latest:
         return selection.of(every)
     good = good_backups(filter(selection.wants, every), any_class=selection.kind is not None)
-    found = native_first(store, good, lambda warning: print_message(one_line(f"warning: {warning}")))
-    return [backup for backup, _ in islice(found, 1)]
+    candidates = native_first(store, good, lambda warning: print_message(one_line(f"warning: {warning}")))
+    return [backup for backup, _ in islice(candidates, 1)]
 
 
 def _list_across(lookup: Lookup, selected: SelectedBackups, selection: Selection, output: str) -> None:
-    """Each backup once, as the first target that has it knows it, with the state of each copy."""
+    """Print each backup once, as the first target that has it lists it, with the state of each copy."""
     targets = lookup.targets
-    # Plain --latest is the backup that other commands call so, and waits only for the targets they wait for.
+    # Plain --latest means the "latest" of other commands, and waits only for the targets that they do.
     is_latest = selection == Selection(latest=True)
     newest = lookup.newest() if is_latest else None
-    answered = targets.wait_for(targets.deciding if newest else targets.names)
-    answered += targets.within_grace(targets.others) if newest else []
-    if not answered:
+    available = targets.wait_for(targets.deciding if newest else targets.names)
+    if newest:
+        available += targets.within_grace(targets.others)
+    if not available:
         raise targets.silent[PRIMARY]
-    if is_latest and newest is None and (holder := lookup.describe_holder(LATEST, PRIMARY)):
-        print_message(f"neither the primary target nor a fallback has a good backup, but {holder}")
-    now, signed_only = datetime.now(UTC), bool(selected.trusted)
-    copies: dict[str, dict[str, StoredBackup]] = {}
-    for target in answered:
-        for backup in target.backups:
-            there = copies.setdefault(plain_key(backup.key), {})
-            if backup.good or target.name not in there:
-                there[target.name] = backup
+    if is_latest and newest is None and (hint := lookup.describe_holder(LATEST, PRIMARY)):
+        print_message(f"neither the primary target nor a fallback has a good backup, but {hint}")
+    now = datetime.now(UTC)
+    copies = _group_copies(available)
     if selection.latest:
-        deciding = {each.name for each in answered if each.decides}
-        copies = {key: each for key, each in copies.items() if deciding & each.keys()}
-    every = sorted((next(iter(each.values())) for each in copies.values()), key=age_order, reverse=True)
-    backups = selection.of(every) if not is_latest else (newest.current.backup,) if newest else ()
+        authoritative = {target.name for target in available if target.decides}
+        copies = {key: by_target for key, by_target in copies.items() if authoritative & by_target.keys()}
+    first_copies = (next(iter(by_target.values())) for by_target in copies.values())
+    all_backups = sorted(first_copies, key=age_order, reverse=True)
+    if not is_latest:
+        backups = selection.of(all_backups)
+    elif newest:
+        backups = (newest.current.backup,)
+    else:
+        backups = ()
     if output == "json":
-        entries = [
-            _entry(backup)
-            | {"targets": {name: {"good": each.good} for name, each in copies[plain_key(backup.key)].items()}}
-            for backup in backups
-        ]
-        listing = _as_json(answered[0].store.location, selected.prefix, backups, entries)
+        entries = []
+        for backup in backups:
+            states = {name: {"good": copy.good} for name, copy in copies[plain_key(backup.key)].items()}
+            entries.append(_entry(backup) | {"targets": states})
+        listing = _as_json(available[0].store.location, selected.prefix, backups, entries)
         print_json(listing | {"silentTargets": list(targets.silent)})
         return
     rows = [
-        (
-            *row[:-1],
-            ", ".join(
-                name if each.good else f"{name} ({state_in_words(each, now, signed_only=False)})"
-                for name, each in copies[plain_key(row[-1])].items()
-            ),
-            row[-1],
-        )
-        for row in _rows(backups, signed_only=signed_only)
+        (*cells, _format_copies(copies[plain_key(key)], now), key)
+        for *cells, key in _rows(backups, signed_only=bool(selected.trusted))
     ]
     print_table((*COLUMNS[:-1], "TARGETS", "KEY"), rows, right=("SIZE",), optional=OPTIONAL)
-    _print_total(backups, count_in_words(len(answered), "target"))
-    _tell_left_out(len(every) - len(backups))
-    _tell_of_restore(answered[0].store, answered[0].backups)
+    _print_total(backups, count_in_words(len(available), "target"))
+    _tell_left_out(len(all_backups) - len(backups))
+    _tell_of_restore(available[0].store, available[0].backups)
+
+
+def _group_copies(targets: Iterable[ListedTarget]) -> dict[str, dict[str, StoredBackup]]:
+    """Map each backup's plain key to its copies by target name. Within a target, a good copy wins."""
+    copies: dict[str, dict[str, StoredBackup]] = {}
+    for target in targets:
+        for backup in target.backups:
+            by_target = copies.setdefault(plain_key(backup.key), {})
+            if backup.good or target.name not in by_target:
+                by_target[target.name] = backup
+    return copies
+
+
+def _format_copies(by_target: dict[str, StoredBackup], now: datetime) -> str:
+    """Format the TARGETS column: each target's name, with the copy's state if it is not good."""
+    return ", ".join(
+        name if copy.good else f"{name} ({state_in_words(copy, now, signed_only=False)})"
+        for name, copy in by_target.items()
+    )
 
 
 def _tell_of_restore(store: Store, backups: Sequence[StoredBackup]) -> None:
-    """Explain the state "shrunk" after a restore. Without one, the listing stays the only request."""
+    """Explain the state "shrunk" if a restore caused it. Sends no request unless there was a restore."""
     undone = any(named_statements(backup.attestations, {AttestationKind.UNDONE}) for backup in backups)
     if undone and AFTER_RESTORE in (loss := describe_loss(store, backups)):
         print_message(one_line(loss))
@@ -263,33 +277,33 @@ def _list_all(source: ClusterSelection, selection: Selection, output: str) -> No
         why = "--cluster names one cluster, and --all-clusters means all"
         raise ConfigurationError("choose clusters", why, hint="omit one of them")
     target = dataclasses.replace(open_target(source), tiers=True)
-    found = target.clusters()
-    if not found and (real := with_real_target(source)) != source:
+    clusters = target.clusters()
+    if not clusters and (real := with_real_target(source)) != source:
         target = dataclasses.replace(open_target(real), tiers=True)
         # Credentials for a cluster's folder may not list the whole target.
-        found = catalogue_of_all(target.objects(select_backups(real).prefix), target.path_prefix)
+        clusters = catalogue_of_all(target.objects(select_backups(real).prefix), target.path_prefix)
     listed = [
-        ListedBackup(each.namespace, each.cluster, backup)
-        for each in found
-        if each.path_prefix == target.path_prefix
-        for backup in selection.of(each.backups)
+        ListedBackup(cluster.namespace, cluster.cluster, backup)
+        for cluster in clusters
+        if cluster.path_prefix == target.path_prefix
+        for backup in selection.of(cluster.backups)
     ]
-    backups = [each.backup for each in listed]
+    backups = [entry.backup for entry in listed]
     if output == "json":
         print_json(_as_json(target.store.location, target.path_prefix, backups, _with_names(listed)))
     else:
         rows = [
-            (each.namespace, each.cluster, *row)
-            for each, row in zip(listed, _rows(backups, signed_only=False), strict=True)
+            (entry.namespace, entry.cluster, *row)
+            for entry, row in zip(listed, _rows(backups, signed_only=False), strict=True)
         ]
         print_table(("NAMESPACE", "CLUSTER", *COLUMNS), rows, right=("SIZE",), optional=OPTIONAL)
-        clusters = count_in_words(len({each[:2] for each in listed}), "cluster")
-        _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {clusters}")
-        every = sum(len(each.backups) for each in found if each.path_prefix == target.path_prefix)
-        _tell_left_out(every - len(backups))
-    if not found and (others := describe_others(target)):
+        cluster_count = count_in_words(len({(entry.namespace, entry.cluster) for entry in listed}), "cluster")
+        _print_total(backups, shlex.quote(format_target_url(target.target)), f" of {cluster_count}")
+        total = sum(len(cluster.backups) for cluster in clusters if cluster.path_prefix == target.path_prefix)
+        _tell_left_out(total - len(backups))
+    if not clusters and (others := describe_others(target)):
         print_message(others)
-    for other in elsewhere(target, found):
+    for other in elsewhere(target, clusters):
         print_message(f"there are more backups below {other}: give that as --target to list them")
 
 
@@ -308,7 +322,7 @@ def _tell_left_out(count: int) -> None:
 
 
 COLUMNS = ("ID", "TAKEN", "AGE", "SIZE", "STATE", "CLASS", "KEY")
-#: What a narrow terminal leaves out. The ID names a backup without its key.
+#: The columns that a narrow terminal omits. The ID identifies a backup without its key.
 OPTIONAL = ("KEY", "AGE", "CLASS", "TAKEN")
 
 
@@ -357,7 +371,10 @@ def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
         (
             ("raft index, term", f"{meta.index}, {meta.term}"),
             ("snapshot id", meta.id),
-            ("servers", ", ".join(f"{s.id} {s.address} ({s.suffrage})" for s in meta.servers)),
+            (
+                "servers",
+                ", ".join(f"{server.id} {server.address} ({server.suffrage})" for server in meta.servers),
+            ),
             ("newest version", inventory.server_version),
             ("seal", inventory.seal_in_words),
             ("own seals", inventory.sealed_namespaces_in_words),
@@ -378,19 +395,21 @@ def print_contents(meta: SnapshotMeta, inventory: Inventory) -> None:
 
 
 def list_others(target: OpenTarget, output: str) -> None:
-    """Print the objects with other names than ours that look like snapshots, the newest first."""
+    """Print the objects that look like other tools' snapshots, newest first."""
     listed = other_snapshots(target.store.list(target.path_prefix))
-    found = sorted(listed, key=lambda each: (each.modified, each.key), reverse=True)
+    snapshots = sorted(listed, key=lambda stored: (stored.modified, stored.key), reverse=True)
     if output == "json":
-        objects = [{"key": each.key, "size": each.size, "modified": each.modified} for each in found]
-        print_json({"location": target.store.location, "count": len(found), "objects": objects})
+        objects = [
+            {"key": stored.key, "size": stored.size, "modified": stored.modified} for stored in snapshots
+        ]
+        print_json({"location": target.store.location, "count": len(snapshots), "objects": objects})
         return
-    rows = [(time_in_words(each.modified), size_in_words(each.size), each.key) for each in found]
+    rows = [(time_in_words(stored.modified), size_in_words(stored.size), stored.key) for stored in snapshots]
     print_table(("STORED", "SIZE", "KEY"), rows, right=("SIZE",))
-    if not found:
+    if not snapshots:
         print_message(f"no snapshots of other tools found in {target.location}")
         return
     print_message(
-        f"{count_in_words(len(found), 'object')} in {target.location} named like a snapshot; "
+        f"{count_in_words(len(snapshots), 'object')} in {target.location} named like a snapshot; "
         "none was read: bao-backup inspect KEY verifies one"
     )

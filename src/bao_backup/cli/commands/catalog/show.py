@@ -1,4 +1,4 @@
-"""`bao-backup show`: the receipt of one backup, and what holds it."""
+"""`bao-backup show`: prints the receipt of one backup, and its holds."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ from bao_backup.terminal.output import (
     write_out,
 )
 
-#: What the run checked in the store after the upload, for people.
+#: What the run checked in the store after the upload, by verification level.
 _CHECKED = {VerifyLevel.HEAD: "size and ETag compared", VerifyLevel.FULL: "every byte read back"}
 _LEVELS = {VerifyLevel.HEAD: Level.STORED, VerifyLevel.FULL: Level.VERIFIED}
 
@@ -68,29 +68,29 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
     selected = select_backups(source, key=key, others=False, tiers=True, stand_in=key == LATEST)
     backup = selected.find(key)
     if not backup.proven and not backup.damaged:
-        raise ObjectNotFoundError(
-            f"read the receipt of {backup.key}",
-            "the backup is missing, and only its receipt is left"
-            if backup.lost
-            else "the backup has no receipt",
-            hint=selected.describe_holder(backup.key)
-            or (
-                "bao-backup list shows the other backups"
-                if backup.lost
-                else f"bao-backup verify {short_name(backup.key)} verifies the backup and writes its receipt"
-            ),
-        )
+        if backup.lost:
+            why = "the backup is missing, and only its receipt is left"
+            default_hint = "bao-backup list shows the other backups"
+        else:
+            why = "the backup has no receipt"
+            default_hint = (
+                f"bao-backup verify {short_name(backup.key)} verifies the backup and writes its receipt"
+            )
+        hint = selected.describe_holder(backup.key) or default_hint
+        raise ObjectNotFoundError(f"read the receipt of {backup.key}", why, hint=hint)
     receipt = read_receipt(selected.store, backup.key)
     backups = selected.backups()
-    holds, releases = list(_holds(selected, backup, backups)), list(_releases(selected, backup))
+    holds = list(_holds(selected, backup, backups))
+    releases = list(_releases(selected, backup))
     if output == "json":
-        known = {"holds": holds, "releases": releases, "archived": backup.archived}
-        more = {name: found for name, found in known.items() if found}
-        print_json(msgspec.to_builtins(receipt) | more)
+        extras = {"holds": holds, "releases": releases, "archived": backup.archived}
+        nonempty_extras = {name: value for name, value in extras.items() if value}
+        print_json(msgspec.to_builtins(receipt) | nonempty_extras)
         return
-    last = find_last_opening(selected.store, backups, selected.trusted)
-    took = receipt.finished - receipt.started if receipt.started and receipt.finished else None
+    last_prove = find_last_opening(selected.store, backups, selected.trusted)
+    duration = receipt.finished - receipt.started if receipt.started and receipt.finished else None
     verified = receipt.verification
+    archived = "yes: bao-backup download prints the command that thaws it" if backup.archived else ""
     print_pairs(
         (
             ("key", receipt.key),
@@ -98,17 +98,17 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
             ("moved from", str(receipt.moved_from) if receipt.moved else ""),
             ("size", f"{size_in_words(receipt.size)} ({receipt.size} bytes)"),
             ("sha256", receipt.sha256),
-            *(("encrypted to", each) for each in receipt.recipients),
+            *(("encrypted to", recipient) for recipient in receipt.recipients),
             ("decrypted sha256", receipt.plain.sha256 if receipt.encryption else ""),
             ("slot", time_in_words(receipt.slot)),
             ("taken", time_in_words(receipt.taken)),
-            ("duration", duration_in_words(took) if took is not None else "-"),
+            ("duration", duration_in_words(duration) if duration is not None else "-"),
             ("trigger", receipt.trigger or "adopted"),
             (_LEVELS[verified.level], f"{_CHECKED[verified.level]} at {time_in_words(verified.time)}"),
-            ("archived", "yes: bao-backup download prints the command that thaws it" * backup.archived),
+            ("archived", archived),
             ("pinned until", _pinned(backup)),
             *(_pair(hold, backup) for hold in holds),
-            *((each.kind, each.words) for each in releases),
+            *((release.kind, release.words) for release in releases),
             ("locked until", time_in_words(receipt.locked_until) if receipt.locked_until else ""),
             ("cluster", f"{receipt.cluster.namespace}/{receipt.cluster.name} {receipt.cluster.id}"),
             ("server version", receipt.cluster.server_version),
@@ -116,7 +116,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
             ("written by", receipt.tool),
             *_signature(selected, receipt),
             ("generation", receipt.inventory.key_generation),
-            ("keys", keys_in_words(last, receipt.inventory.key_generation, datetime.now(UTC))),
+            ("keys", keys_in_words(last_prove, receipt.inventory.key_generation, datetime.now(UTC))),
         )
     )
     write_out("")
@@ -126,7 +126,7 @@ def show_command(*, source: ClusterSelection, output: str, key: str) -> None:
 def _holds(
     selected: SelectedBackups, backup: StoredBackup, backups: Iterable[StoredBackup]
 ) -> Iterator[Hold]:
-    """The backup's own holds, and the marks of other backups that keep it."""
+    """Yield the backup's own holds, and the marks on other backups that hold it."""
     now = datetime.now(UTC)
     yield from holds_of(selected.store, backup, now)
     for marked in marked_backups(backups, now):
@@ -137,7 +137,8 @@ def _holds(
 def _pair(hold: Hold, backup: StoredBackup) -> tuple[str, str]:
     if hold.backup != backup.key:
         return "kept for", f"{short_name(hold.backup)}, which has {hold.kind} {hold.words}"
-    return "kept" if hold.kind in {HoldKind.UNKNOWN, HoldKind.CLASS} else hold.kind, hold.words
+    label = "kept" if hold.kind in {HoldKind.UNKNOWN, HoldKind.CLASS} else hold.kind
+    return label, hold.words
 
 
 def _releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Release]:
@@ -150,11 +151,13 @@ def _releases(selected: SelectedBackups, backup: StoredBackup) -> Iterator[Relea
 
 def _pinned(backup: StoredBackup) -> str:
     until = backup.pinned_until
-    return "" if until is None else "forever" if until == FOREVER else time_in_words(until)
+    if until is None:
+        return ""
+    return "forever" if until == FOREVER else time_in_words(until)
 
 
 def _signature(selected: SelectedBackups, receipt: Receipt) -> Iterable[tuple[str, str]]:
-    """The trusted key that signed the receipt, and the backup before it; or why there is none."""
+    """Yield rows for the receipt's trusted signer and the previous backup, or for why it is untrusted."""
     if not selected.trusted:
         return
     try:

@@ -45,7 +45,7 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
     """
     selected = select_backups(source, key=key, others=False, stand_in=False)
     backup = selected.find(key)
-    done = accept_everywhere(
+    result = accept_everywhere(
         _every_target(source),
         backup.key,
         selected.settings.inventory_drop_percent if selected.settings else DEFAULT_DROP_PERCENT,
@@ -55,27 +55,28 @@ def accept_command(*, source: ClusterSelection, key: str, reason: str, output: s
         signing_key=selected.signing_key,
         pruner_of=partial(pruner_of, source),
     )
-    for warning in done.warnings:
+    for warning in result.warnings:
         print_message(f"warning: {warning}")
-    targets = list(dict.fromkeys(entry.target for entry in done.ended))
-    where = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
-    then = (
-        f"retention still waits for {', '.join(names_of(done.left))}" if done.left else "retention continues"
-    )
-    answer = {
+    targets = list(dict.fromkeys(entry.target for entry in result.ended))
+    in_targets = "" if targets == [source.target_name or PRIMARY] else f" in {', '.join(targets)}"
+    if result.left:
+        status = f"retention still waits for {', '.join(names_of(result.left))}"
+    else:
+        status = "retention continues"
+    fields = {
         "key": backup.key,
         "targets": targets,
-        "stillShrunk": list(dict.fromkeys(entry.backup.key for entry in done.left if entry.backup.shrunk)),
-        "stillForked": list(dict.fromkeys(entry.backup.key for entry in done.left if entry.backup.forked)),
+        "stillShrunk": list(dict.fromkeys(entry.backup.key for entry in result.left if entry.backup.shrunk)),
+        "stillForked": list(dict.fromkeys(entry.backup.key for entry in result.left if entry.backup.forked)),
     }
-    print_result(output, f"{backup.key}\naccepted{where}: {then}", answer)
+    print_result(output, f"{backup.key}\naccepted{in_targets}: {status}", fields)
 
 
 def _every_target(source: ClusterSelection) -> dict[str, tuple[Store, Sequence[StoredBackup]]]:
-    """The store and the backups of each selected target that answers."""
-    first = select_backups(source)
-    lookup = lookup_of(source, first)
+    """Return the store and the backups of each selected target that responds, by name."""
+    selected = select_backups(source)
+    lookup = lookup_of(source, selected)
     if lookup is None:
-        return {source.target_name or PRIMARY: (first.store, first.backups(LogReporter()))}
-    answered = lookup.targets.wait_for(lookup.targets.names)
-    return {target.name: (target.store, target.backups) for target in answered}
+        return {source.target_name or PRIMARY: (selected.store, selected.backups(LogReporter()))}
+    available = lookup.targets.wait_for(lookup.targets.names)
+    return {target.name: (target.store, target.backups) for target in available}

@@ -64,23 +64,21 @@ def discard_command(  # noqa: PLR0913 - one for each option
     backups are refused, except safety backups and break-glass copies, which retention never deletes. Pinned,
     held and locked backups are always refused. report shows who discarded a backup, and why.
     """
-    selected, options = (
-        select_backups(source, key=key if source.target else "", others=False),
-        DrillOptions(server_binary, keys, key_details=key_details or {}),
-    )
+    selected = select_backups(source, key=key if source.target else "", others=False)
+    options = DrillOptions(server_binary, keys, key_details=key_details or {})
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
 
-        def confirm(found: str, fault: DiscardCause) -> None:
-            doing = f"discard {found}"
-            if fault.reason != NOT_NEEDED and (repair := selected.describe_repair(found)):
-                reporter.report(f"warning: {found} need not be discarded: {repair}")
+        def confirm(backup_key: str, cause: DiscardCause) -> None:
+            doing = f"discard {backup_key}"
+            if cause.reason != NOT_NEEDED and (repair := selected.describe_repair(backup_key)):
+                reporter.report(f"warning: {backup_key} need not be discarded: {repair}")
             if yes:
                 return
             if not is_terminal():
-                why = f"there is no terminal to ask for confirmation ({fault.why})"
+                why = f"there is no terminal to ask for confirmation ({cause.why})"
                 raise ConfigurationError(doing, why, hint="confirm with --yes")
             question = (
-                f"{found}: {fault.why}\nDelete it from {selected.target.location} permanently? (yes/no)"
+                f"{backup_key}: {cause.why}\nDelete it from {selected.target.location} permanently? (yes/no)"
             )
             with reporter.aside():
                 if not ask(question, {"yes", "y"}, stop):
@@ -88,18 +86,18 @@ def discard_command(  # noqa: PLR0913 - one for each option
                         doing, "the deletion was not confirmed", hint="nothing was deleted"
                     )
 
-        gone, trace = discard_backup(
+        discarded_key, record = discard_backup(
             selected,
             key,
             RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files)),
-            order_of=lambda found: options.order(
-                NamedSnapshot(found.store, found.stored, selected), reporter
+            order_of=lambda snapshot: options.order(
+                NamedSnapshot(snapshot.store, snapshot.stored, selected), reporter
             ),
             confirm=confirm,
             by=current_user(),
             reason=one_line(reason),
         )
-    text = f"{gone}\ndiscarded"
-    if trace.damage != NOT_NEEDED:
-        text += f" ({trace.message}); its finding ends after the next backup or scrub"
-    print_result(output, text, {"key": gone, "damage": trace.damage, "message": trace.message})
+    text = f"{discarded_key}\ndiscarded"
+    if record.damage != NOT_NEEDED:
+        text += f" ({record.message}); its finding ends after the next backup or scrub"
+    print_result(output, text, {"key": discarded_key, "damage": record.damage, "message": record.message})

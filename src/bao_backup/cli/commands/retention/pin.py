@@ -57,17 +57,17 @@ def pin_command(*, source: ClusterSelection, key: str, until: str | None, reason
     BACKUP is an ID from `list`, a key, or "latest".
     """
     now = datetime.now(UTC)
-    end = FOREVER if until in {None, "forever", "for ever"} else parse_future(until or "", now)
+    expiry = FOREVER if until in {None, "forever", "for ever"} else parse_future(until or "", now)
     selected = select_backups(source, key=key, others=False, stand_in=False)
     backup = selected.find(key)
     if backup.lost:
         hint = selected.describe_repair(backup.key) or "bao-backup list shows the other backups"
         raise ConfigurationError(f"pin {backup.key}", describe_fault(backup), hint=hint)
     pin = Pin(key=backup.key, time=now, by=current_user(), reason=one_line(reason))
-    pin_backup(selected.store, backup, end, msgspec.json.encode(pin) + b"\n")
-    if warning := exempt_pinned(selected.store, selected.target.target, backup, end):
+    pin_backup(selected.store, backup, expiry, msgspec.json.encode(pin) + b"\n")
+    if warning := exempt_pinned(selected.store, selected.target.target, backup, expiry):
         print_message(f"warning: {warning}")
-    print_result(output, f"{backup.key}\npinned {_until(end)}", {"key": backup.key, "pinnedUntil": end})
+    print_result(output, f"{backup.key}\npinned {_until(expiry)}", {"key": backup.key, "pinnedUntil": expiry})
 
 
 @click.command("unpin", epilog=UNPIN_EPILOG)
@@ -90,7 +90,7 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
         )
     if warning := end_exemption(selected.store, selected.target.target, backup):
         print_message(f"warning: {warning}")
-    if warning := release(
+    warning = release(
         selected.store,
         backup,
         AttestationKind.UNPINNED,
@@ -99,7 +99,8 @@ def unpin_command(*, source: ClusterSelection, key: str, reason: str, output: st
         now=datetime.now(UTC),
         signing_key=selected.signing_key,
         pruner=pruner_of(source, selected.target_name),
-    ):
+    )
+    if warning:
         print_message(f"warning: {warning}")
     print_result(output, f"{backup.key}\nunpinned", {"key": backup.key, "pinnedUntil": None})
 

@@ -53,18 +53,18 @@ _COUNTS = ("max_count", "keep_hourly", "keep_daily", "keep_weekly", "keep_monthl
 
 
 def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
-    """Add the options of a retention policy, as the one argument `given`: the fields that are set."""
+    """Add the retention policy options. The command receives those that are set as the dict `given`."""
 
     @functools.wraps(command)
     def with_policy(*, max_age: str | None, time_zone: str | None, **options: Any) -> Any:
         rules = {name: options.pop(name) for name in _COUNTS}
-        given: dict[str, Any] = {name: count for name, count in rules.items() if count is not None}
+        overrides: dict[str, Any] = {name: count for name, count in rules.items() if count is not None}
         if max_age is not None:
-            given["max_age"] = _age(max_age)
+            overrides["max_age"] = _age(max_age)
         if time_zone is not None:
             check_time_zone(time_zone)
-            given["time_zone"] = time_zone
-        return command(given=given, **options)
+            overrides["time_zone"] = time_zone
+        return command(given=overrides, **options)
 
     with_policy = click.option(
         "--time-zone",
@@ -77,7 +77,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
         help="Delete backups older than this, e.g. 7d. Keep rules take precedence.",
     )(with_policy)
     for name in reversed(_COUNTS):
-        words = {
+        help_texts = {
             "max_count": "Keep the newest N. Any --max-* or --keep-* option replaces the document's rules.",
             "min_keep": "Always keep the newest N good backups, whatever the rules say. Default: the"
             " document's, or 1.",
@@ -87,7 +87,7 @@ def policy_options(command: Callable[..., Any]) -> Callable[..., Any]:
             f"--{name.replace('_', '-')}",
             type=click.IntRange(min=0 if name == "min_keep" else 1),
             metavar="N",
-            help=words.get(name, f"Keep the newest backup of each of the last N {unit}s that have one."),
+            help=help_texts.get(name, f"Keep the newest backup of each of the last N {unit}s that have one."),
         )(with_policy)
     return with_policy
 
@@ -114,7 +114,7 @@ def _age(text: str) -> timedelta:
 @result_option
 @quiet_option
 @announced("prune")
-@each_target(lambda options, there: there.policy is not None and not options["given"])
+@each_target(lambda options, target: target.policy is not None and not options["given"])
 def prune_command(
     *,
     source: ClusterSelection,
@@ -151,27 +151,31 @@ def prune_command(
         if output == "json":
             print_json({"dryRun": True, "timeZone": plan.time_zone, "plan": plan.decisions, "outcome": None})
         return 0
-    # A manager kills its run when the time is over: end before that, with a result.
-    seconds = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
-    done, ended = run_task(
+    # A manager kills the run at its timeout, so stop earlier and write a result.
+    default_timeout = PRUNE_SECONDS - MARGIN if source.config is None and source.target is None else None
+    pruned, run_result = run_task(
         PRUNE,
         load,
-        seconds=lambda: seconds_of(timeout) or seconds,
+        seconds=lambda: seconds_of(timeout) or default_timeout,
         pause=lambda: longest_pause(source),
         result_file=result,
         reporter=LogReporter(quiet=quiet),
         on_plan=show,
     )
-    announce(ended)
+    announce(run_result)
     if not quiet:
-        print_message(done.summary)
+        print_message(pruned.summary)
     if output == "json":
         # With all fields, also empty ones.
-        outcome = {"kept": done.outcome.kept, "dropped": done.outcome.dropped, "failed": done.outcome.failed}
-        planned = {"timeZone": done.plan.time_zone, "plan": done.plan.decisions}
+        outcome = {
+            "kept": pruned.outcome.kept,
+            "dropped": pruned.outcome.dropped,
+            "failed": pruned.outcome.failed,
+        }
+        planned = {"timeZone": pruned.plan.time_zone, "plan": pruned.plan.decisions}
         print_json({"dryRun": False, **planned, "outcome": outcome})
-    if done.error is not None:
-        raise done.error
+    if pruned.error is not None:
+        raise pruned.error
     return 0
 
 

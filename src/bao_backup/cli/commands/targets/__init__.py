@@ -1,1 +1,4 @@
-"""The commands for secondary targets."""
+"""The command for secondary targets: `copy`.
+
+It only resolves options and prints the result. `executor.tasks.copy` does the work.
+"""

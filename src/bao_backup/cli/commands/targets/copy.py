@@ -1,4 +1,4 @@
-"""`bao-backup copy`: copies backups into a second target."""
+"""`bao-backup copy`: copies backups into a secondary target."""
 
 from __future__ import annotations
 
@@ -91,8 +91,8 @@ def copy_command(
 
     Only backups that are missing or damaged there are copied. Each is verified on the way.
     """
-    destination: list[str] = []  # `load` finds its name, in another thread
-    announce_targets(destination)
+    destination_names: list[str] = []  # `load` appends the name, from another thread
+    announce_targets(destination_names)
 
     def load() -> CopyOrder:
         # A wrong BAO_BACKUP_IDENTITY must not stop the regular copies, which decrypt nothing.
@@ -101,8 +101,8 @@ def copy_command(
         if into is not None and (":" in into or "/" in into or selected.spec is None):
             url = url_of_option(into)
             check_same_keys(selected, url)
-            second = open_destination(source, selected, url, into_credentials)
-            return _order(source, selected, second, selection, None)
+            destination = open_destination(source, selected, url, into_credentials)
+            return _order(source, selected, destination, selection, None)
         refuse_recipients(source)
         if into_credentials is not None:
             hint = "give --into URL, or put the target's Secret into the folder of --secrets"
@@ -112,14 +112,14 @@ def copy_command(
             print_message("spec.backup.copy.maxAge excludes older backups; give --since to copy them, too")
         settings = _settings_for(selected, into, source)
         if settings is not None and settings.secondary is not None:
-            destination.append(settings.secondary.name)
-        second = open_second(settings)
-        for warning in second.target.warnings:
+            destination_names.append(settings.secondary.name)
+        destination = open_second(settings)
+        for warning in destination.target.warnings:
             print_message(f"warning: {warning}")
-        return _order(source, selected, second, wanted, settings.secondary if settings else None)
+        return _order(source, selected, destination, wanted, settings.secondary if settings else None)
 
     with reporter_for(quiet=quiet) as reporter:
-        done, ended = run_task(
+        outcome, run_result = run_task(
             COPY,
             load,
             seconds=lambda: seconds_of(timeout),
@@ -127,11 +127,11 @@ def copy_command(
             result_file=result,
             reporter=reporter,
         )
-    announce(ended)
-    if not done.verdicts and done.error is None and not quiet:
+    announce(run_result)
+    if not outcome.verdicts and outcome.error is None and not quiet:
         print_message("nothing to copy")
     possible = (VerifyVerdict.COPIED, VerifyVerdict.FAILED)
-    return print_verdicts(done.verdicts, done.error, possible, output=output, quiet=quiet)
+    return print_verdicts(outcome.verdicts, outcome.error, possible, output=output, quiet=quiet)
 
 
 def _order(
@@ -141,7 +141,7 @@ def _order(
     selection: Selection,
     rules: SecondaryRules | None,
 ) -> CopyOrder:
-    """The order with its sources: the target that was named, or else the primary and the fallback ones."""
+    """Build the copy request. Its source is the named target, or else the primary and the fallbacks."""
     if source.target_name not in {None, "", PRIMARY}:
         hint = advice_for(source).with_identity()
         return CopyOrder(selected, second, selection, rules, Role.SECONDARY, identity_hint=hint)
@@ -160,8 +160,9 @@ def _order(
 def _settings_for(
     selected: SelectedBackups, name: str | None, source: ClusterSelection
 ) -> RunSettings | None:
-    """The settings with the document's target of this name, or else with its one secondary target."""
-    settings, spec = selected.settings, selected.spec
+    """Return the settings for a copy to the target `name`, or else to the only secondary target."""
+    settings = selected.settings
+    spec = selected.spec
     if settings is None or spec is None or source.config is None:
         return settings
     if name is not None:

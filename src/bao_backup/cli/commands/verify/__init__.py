@@ -1,1 +1,4 @@
-"""The commands that read and verify whole backups."""
+"""The commands that read whole backups: verify, scrub and download.
+
+They need no unseal keys, and never delete a backup. Start with `verify`.
+"""

@@ -60,17 +60,20 @@ def download_command(
     check_new_file(file, overwrite=overwrite, option="--overwrite")
     with stopped_by_signals() as stop, reporter_for(quiet=quiet) as reporter:
         context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
-        if unverified:  # nothing would show that a copy has the same bytes
+        if unverified:  # no failover: nothing would show that a copy has the same bytes
             selected = select_backups(source, key=key, stand_in=False)
             key = selected.find_readable(key).key
             with new_file(file, overwrite=overwrite) as (out, _):
                 size = download_unverified(selected.store, key, out.write, context)
-            sha256, summary = None, "not checked"
+            sha256 = None
+            summary = "not checked"
         else:
             copies = find_copies(source, key, context)[1]
             contents = download_to(file, copies, context, overwrite=overwrite)
             key = copies.current.backup.key
-            size, sha256, summary = contents.size, contents.sha256, f"sha256 {contents.sha256}, verified"
+            size = contents.size
+            sha256 = contents.sha256
+            summary = f"sha256 {contents.sha256}, verified"
     fields = {
         "key": key,
         "file": click.format_filename(file),

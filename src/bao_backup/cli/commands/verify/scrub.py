@@ -1,4 +1,4 @@
-"""`bao-backup scrub`: reads stored backups again in turn, within a budget."""
+"""`bao-backup scrub`: verifies the stored backups that are due, within a byte budget."""
 
 from __future__ import annotations
 
@@ -82,19 +82,21 @@ def scrub_command(
     quiet: bool,
 ) -> int:
     """Verify the backups that are due, the least recently verified first."""
-    given_as = click.get_current_context().get_parameter_source
+    option_source = click.get_current_context().get_parameter_source
     options = {"every_days": every_days, "max_bytes": max_bytes}
-    given = {name: value for name, value in options.items() if given_as(name) is not ParameterSource.DEFAULT}
+    overrides = {
+        name: value for name, value in options.items() if option_source(name) is not ParameterSource.DEFAULT
+    }
 
     def load() -> ScrubOrder:
         selected = select_backups(source, tiers=True)
-        return ScrubOrder(selected, scrub_with(selected.spec, given))
+        return ScrubOrder(selected, scrub_with(selected.spec, overrides))
 
     if dry_run:
         _show_plan(plan_task(SCRUB, load, result, LogReporter(quiet=quiet)), output, datetime.now(UTC))
         return 0
     with reporter_for(quiet=quiet) as reporter:
-        outcome, done = run_task(
+        outcome, run_result = run_task(
             SCRUB,
             load,
             seconds=lambda: seconds_of(timeout),
@@ -102,9 +104,9 @@ def scrub_command(
             result_file=result,
             reporter=reporter,
         )
-    announce(done)
+    announce(run_result)
     _show(outcome, output, quiet=quiet)
-    return done.exit_code
+    return run_result.exit_code
 
 
 def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
@@ -112,9 +114,10 @@ def _show(outcome: ScrubOutcome, output: str, *, quiet: bool) -> None:
         print_json(outcome)
     else:
         rows = [
-            (each.verdict.label, each.size, each.key, with_complete_commands(each.message))
-            for each in (*outcome.backups, *outcome.damaged)
-        ] + [("Archived", 0, key, "not checked: thaw it first") for key in outcome.archived]
+            (backup.verdict.label, backup.size, backup.key, with_complete_commands(backup.message))
+            for backup in (*outcome.backups, *outcome.damaged)
+        ]
+        rows += [("Archived", 0, key, "not checked: thaw it first") for key in outcome.archived]
         print_verdict_table(rows)
     if not quiet:
         idle = not (outcome.backups or outcome.postponed or outcome.archived or outcome.damaged)
@@ -141,5 +144,7 @@ def _show_plan(plan: ScrubPlan, output: str, now: datetime) -> None:
     print_table(("SIZE", "LAST READ", "ID", "KEY"), rows, right=("SIZE",), optional=("KEY",))
     size = size_in_words(sum(backup.size for backup in plan.chosen))
     chosen = count_in_words(len(plan.chosen), "backup")
-    left = f"{len(plan.postponed)} deferred" + (f", {len(plan.archived)} archived" if plan.archived else "")
-    print_message(f"{chosen} to read ({size}), {left}; this was a dry run")
+    skipped = f"{len(plan.postponed)} deferred"
+    if plan.archived:
+        skipped += f", {len(plan.archived)} archived"
+    print_message(f"{chosen} to read ({size}), {skipped}; this was a dry run")

@@ -1,4 +1,4 @@
-"""`bao-backup verify`: reads stored backups again and verifies them."""
+"""`bao-backup verify`: reads stored backups back and verifies them."""
 
 from __future__ import annotations
 
@@ -100,22 +100,23 @@ def verify_command(
         if key is not None:
             backups = [replace(selected, listed=stored).find_readable(key)]
         else:
-            backups = [b for b in selection.of(stored) if everything or not b.proven]
+            backups = [backup for backup in selection.of(stored) if everything or not backup.proven]
             if everything and not stored:
                 doing = f"verify {selected.store.location}/{selected.prefix}"
                 hint = describe_nearby(selected.store, selected.prefix)
                 hint = hint or "check the target and the cluster, or run bao-backup backup first"
-                if holder := selected.describe_holder(LATEST):
-                    raise ObjectNotFoundError(doing, "there is no backup in this target", hint=holder)
+                if location_hint := selected.describe_holder(LATEST):
+                    raise ObjectNotFoundError(doing, "there is no backup in this target", hint=location_hint)
                 raise ObjectNotFoundError(doing, "there is no backup", hint=hint)
             if everything and not backups and not quiet:
                 print_message(f"no backup matches the selection; the cluster has {len(stored)}")
-        moves_on = key in {None, LATEST, OLDEST, RANDOM}  # to other backups, from night to night
-        damaged = selected.damaged or [b.key for b in stored if b.damaged and b not in backups]
-        passed_over = damaged if moves_on else ()
-        return VerifyRequest(
-            selected, backups, identities_in(source.identity_files), passed_over, len(stored)
-        )
+        # These select different backups from run to run, so the skipped damaged ones must be reported, too.
+        is_dynamic = key in {None, LATEST, OLDEST, RANDOM}
+        damaged = selected.damaged or [
+            backup.key for backup in stored if backup.damaged and backup not in backups
+        ]
+        skipped = damaged if is_dynamic else ()
+        return VerifyRequest(selected, backups, identities_in(source.identity_files), skipped, len(stored))
 
     is_file = key is not None and _is_file(key, source)
     with reporter_for(quiet=quiet) as reporter:
@@ -127,14 +128,14 @@ def verify_command(
             reporter=reporter,
         )
         if is_file:
-            collected, ended = run(
+            collected, run_result = run(
                 VERIFY_FILE, lambda: FileRequest(Path(key or ""), identities_in(source.identity_files))
             )
         else:
-            collected, ended = run(VERIFY, load)
-    # A file says nothing about the cluster's backups, so the usual receivers are not told.
+            collected, run_result = run(VERIFY, load)
+    # A file says nothing about the cluster's backups, so the usual receivers are not notified.
     if not is_file or _RECEIVER_OPTIONS & on_command_line().keys():
-        announce(ended)
+        announce(run_result)
     if not collected.verdicts and collected.error is None and output != "json":
         if unproven and not quiet:
             print_message("nothing to verify: no selected backup is damaged or lacks a receipt")
@@ -155,18 +156,22 @@ def _check_options(key: str | None, flags: int, selection: Selection) -> None:
 
 
 def _is_file(what: str, source: ClusterSelection) -> bool:
-    """Whether a file is meant. The name of a stored backup stays that, since only its check is recorded."""
+    """Whether the argument means a local file.
+
+    A name that may also be a stored backup's means the backup, since only a backup's verification is
+    recorded.
+    """
     if not os.path.isfile(what):
         return False
-    is_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or is_id(what)
-    if is_name and has_store(source) and not what.startswith(("/", ".")):
+    is_backup_name = what in {LATEST, OLDEST, RANDOM} or backup_path(what) or is_id(what)
+    if is_backup_name and has_store(source) and not what.startswith(("/", ".")):
         print_message(one_line(f"verifying the stored backup; for the file of this name, give ./{what}"))
         return False
     return True
 
 
 def _remarks(verified: VerifiedBackup) -> str:
-    """The message, and for an encrypted backup how far it was checked."""
+    """Return the verdict's message, preceded for an encrypted backup by whether it was decrypted."""
     message = with_complete_commands(verified.message)
     if verified.decrypted is None:
         return message
@@ -175,15 +180,16 @@ def _remarks(verified: VerifiedBackup) -> str:
 
 
 def print_verdict_table(verdicts: Iterable[tuple[str, int, str, str]]) -> None:
-    """Print a row for each verdict, size, key and explanation. A narrow terminal keeps the ID."""
+    """Print a table of (verdict, size, key, explanation) rows. A narrow terminal keeps the ID column."""
     rows = [
         (verdict, size_in_words(size) if size else "-", short_name(key), key, why)
         for verdict, size, key, why in verdicts
     ]
     columns = ("VERDICT", "SIZE", "ID", "KEY", "WHY")
     if all(name == key for _, _, name, key, _ in rows):  # files and other tools' snapshots have no ID
-        plain = [(*row[:2], *row[3:]) for row in rows]
-        print_table((*columns[:2], *columns[3:]), plain, right=("SIZE",), text="WHY", optional=("SIZE",))
+        rows_without_id = [(verdict, size, key, why) for verdict, size, _, key, why in rows]
+        columns_without_id = tuple(column for column in columns if column != "ID")
+        print_table(columns_without_id, rows_without_id, right=("SIZE",), text="WHY", optional=("SIZE",))
     else:
         print_table(columns, rows, right=("SIZE",), text="WHY", optional=("KEY", "SIZE"))
 
@@ -196,24 +202,28 @@ def print_verdicts(
     output: str,
     quiet: bool,
 ) -> int:
-    """Print a table or JSON, and count the `possible` verdicts.
+    """Print the verdicts as a table or JSON, followed by a total for each of `counted_verdicts`.
 
     Returns the exit code of the first failure, or raises `interrupted`.
     """
 
-    def word(each: VerifiedBackup) -> str:
-        # A copy that was not made has failed, whatever the reason.
-        unchecked = each.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in possible
-        return _NOT_CHECKED if unchecked else each.verdict.label
+    def format_verdict(backup: VerifiedBackup) -> str:
+        # For `copy`, a backup that was not copied has failed, even if it is only archived.
+        unchecked = backup.reason == ObjectArchivedError.reason and VerifyVerdict.COPIED not in possible
+        return _NOT_CHECKED if unchecked else backup.verdict.label
 
     if output == "json":
         print_json(verified)
     else:
-        print_verdict_table((word(v), v.size, v.key, _remarks(v)) for v in verified)
+        print_verdict_table(
+            (format_verdict(backup), backup.size, backup.key, _remarks(backup)) for backup in verified
+        )
     if not quiet:
-        counts = Counter(map(word, verified))
-        words = [verdict.label for verdict in possible] + [_NOT_CHECKED] * (_NOT_CHECKED in counts)
-        print_message(", ".join(f"{counts[each]} {each.lower()}" for each in words))
+        counts = Counter(map(format_verdict, verified))
+        labels = [verdict.label for verdict in possible]
+        if _NOT_CHECKED in counts:
+            labels.append(_NOT_CHECKED)
+        print_message(", ".join(f"{counts[label]} {label.lower()}" for label in labels))
     if interrupted is not None:
         raise interrupted
-    return next((v.exit_code for v in verified if v.verdict is VerifyVerdict.FAILED), 0)
+    return next((backup.exit_code for backup in verified if backup.verdict is VerifyVerdict.FAILED), 0)
