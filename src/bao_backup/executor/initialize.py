@@ -22,10 +22,10 @@ from bao_backup.flows.run_context import RunContext
 
 
 def former_servers(settings: RestoreSettings) -> ServerAccess | None:
-    """The access to the document's servers that options replace. None if there are none.
+    """Return access settings for the document's servers if options replace them, or else None.
 
-    They are only asked for `sys/health`, and an answer can only prevent the restore. So any certificate is
-    accepted: the CA of the new servers need not be theirs.
+    Only `sys/health` is queried there, and a response can only prevent the restore. So any certificate is
+    accepted: those servers need not share the new servers' CA.
     """
     if not settings.former_addresses:
         return None
@@ -40,28 +40,28 @@ def execute_init(
     review: Callable[[Proposal], Proposal],
     hold: Callable[[], AbstractContextManager[None]] | None,
 ) -> tuple[Result, BaoBackupError | None, CompletedInit | None, Proposal | None]:
-    """Execute the flow, or only its checks without `hold`.
+    """Execute a restore into new servers. If `hold` is None, run only its checks.
 
-    Returns the result, and one of the error, the details of the success, and the plan.
+    Returns (result, error, completed restore, plan). Exactly one of the last three is set.
     """
-    stop = context.cancellation
+    cancellation = context.cancellation
     try:
         with naming_unmounted(settings):
-            proposal = stop.wait_for(flow.prove)
+            proposal = cancellation.wait_for(flow.prove)
         plan = review(proposal)
         if hold is None:
             return planned(plan, flow.started, context.clock.now()), None, None, plan
         with hold():
-            done = stop.wait_for(lambda: flow.carry_out(proposal))
+            completed = cancellation.wait_for(lambda: flow.carry_out(proposal))
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
         doing = f"restore {settings.namespace}/{settings.name}"
-        known = flow.explain(
+        failure = flow.explain(
             error if isinstance(error, BaoBackupError) else InternalError.unforeseen(doing, error)
         )
         result = failed(
-            known,
+            failure,
             started=flow.started,
             finished=context.clock.now(),
             key=flow.key,
@@ -69,5 +69,5 @@ def execute_init(
             tries=int(flow.stage is not InitStage.UNTOUCHED),
             warnings=flow.warnings,
         )
-        return result, known, None, None
-    return initialized(done, in_job=bool(settings.restore)), None, done, None
+        return result, failure, None, None
+    return initialized(completed, in_job=bool(settings.restore)), None, completed, None

@@ -37,7 +37,7 @@ class NextBackup:
         self._own = own
         self._open_store = open_store
         self._context = context
-        #: The proposal, if a target has answered.
+        #: The proposal, once a target has responded.
         self._proposal: Proposal | None = None
         #: That target, and the fallbacks after it.
         self._locations: tuple[BackupLocation, ...] = ()
@@ -45,16 +45,16 @@ class NextBackup:
         self.warnings: tuple[str, ...] = ()
 
     def with_forecast(self, proposal: P) -> P:
-        """The proposal with the warning, if one is due."""
-        if (own := self._own) is None:
+        """Return the proposal, with a warning added if the next backup will shrink."""
+        if (own_backups := self._own) is None:
             return proposal
 
         def compare(location: BackupLocation) -> str:
             newest = find_newest_backup(self._open_store(location), location.prefix)
-            return forecast_loss(newest, proposal, own.drop_percent) if newest else ""
+            return forecast_loss(newest, proposal, own_backups.drop_percent) if newest else ""
 
-        # The next backup goes to the first target that answers.
-        locations = (own.location, *own.fallbacks)
+        # The next backup goes to the first target that responds.
+        locations = (own_backups.location, *own_backups.fallbacks)
         for index, location in enumerate(locations):
             try:
                 forecast = within(TIMEOUT, partial(compare, location))
@@ -64,14 +64,18 @@ class NextBackup:
                     f"not compared with the cluster's newest backup{where}: {_why(error)}"
                 )
                 continue
-            self._proposal, self._locations = proposal, locations[index:]
+            self._proposal = proposal
+            self._locations = locations[index:]
             self._forecast = (forecast,) if forecast else ()
             return replace(proposal, warnings=(*proposal.warnings, *self._forecast))
         return proposal
 
     @contextmanager
     def recording(self, hold: Callable[[], AbstractContextManager[None]]) -> Iterator[None]:
-        """Record the restore that the block sends, while `hold` still keeps backups from starting."""
+        """Run the `with` block under `hold`, and record the restore if the server may have applied it.
+
+        The record is written while `hold` still keeps backups from starting.
+        """
         with hold():
             try:
                 yield
@@ -81,15 +85,18 @@ class NextBackup:
             self._record()
 
     def _record(self) -> None:
-        own, proposal = self._own, self._proposal
-        if own is None or proposal is None:
+        own_backups = self._own
+        proposal = self._proposal
+        if own_backups is None or proposal is None:
             return
 
         def write(location: BackupLocation) -> None:
             store = self._open_store(location)
-            # A backup may have run while a person read the proposal.
+            # Look it up again: a backup may have run while the user read the proposal.
             if newest := find_newest_backup(store, location.prefix):
-                record_restore(store, newest, proposal, self._context.clock.now(), signing_key_of(own))
+                record_restore(
+                    store, newest, proposal, self._context.clock.now(), signing_key_of(own_backups)
+                )
 
         self.warnings = self._forecast
         for index, location in enumerate(self._locations):
@@ -107,4 +114,6 @@ class NextBackup:
 def _why(error: Exception) -> str:
     if isinstance(error, TimeoutError):
         return f"no response within {TIMEOUT:g} s"
-    return (error if isinstance(error, BaoBackupError) else InternalError.unforeseen("restore", error)).why
+    if isinstance(error, BaoBackupError):
+        return error.why
+    return InternalError.unforeseen("restore", error).why

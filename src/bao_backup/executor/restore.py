@@ -56,9 +56,9 @@ class RestorePorts(NamedTuple):
     #: How often and how long to try; None: the default.
     retry: RestoreRetryPolicy | None = None
     clock: Callable[[], Clock] = SystemClock
-    #: Words the way to another target.
+    #: Formats hints, such as how to read from another target.
     advice: Advice = DocumentAdvice()
-    #: Puts the messages of `run_restore` into the terms of whoever asked for it.
+    #: Translates the messages of `run_restore` into the caller's terms: options or document fields.
     reword: Callable[[str], str] = str
     #: For a restore that initialises the server: the servers, and the unseal keys if any are given.
     new_servers: Callable[[ServerAccess], NewServers] = connect_to_new
@@ -84,20 +84,24 @@ class RestoreOutcome(NamedTuple):
         )
 
     def with_warnings(self, warnings: tuple[str, ...]) -> RestoreOutcome:
-        """The outcome with further warnings."""
-        done = self.restored and replace(self.restored, warnings=(*self.restored.warnings, *warnings))
+        """Return a copy with `warnings` appended."""
+        completed = self.restored
+        if completed is not None:
+            completed = replace(completed, warnings=(*completed.warnings, *warnings))
         result = replace(self.result, warnings=(*self.result.warnings, *warnings))
-        return self._replace(result=result, restored=done)
+        return self._replace(result=result, restored=completed)
 
     def reworded(self, reword: Callable[[str], str]) -> RestoreOutcome:
-        """The outcome with its message, its warnings and its error in other terms."""
+        """Return a copy with `reword` applied to its message and warnings. The error is changed in place."""
         if self.error is not None:
-            self.error.why, self.error.hint = reword(self.error.why), reword(self.error.hint)
-        message, warnings = reword(self.result.message), tuple(map(reword, self.result.warnings))
+            self.error.why = reword(self.error.why)
+            self.error.hint = reword(self.error.hint)
+        message = reword(self.result.message)
+        warnings = tuple(map(reword, self.result.warnings))
         return self._replace(result=replace(self.result, message=message, warnings=warnings))
 
 
-#: Shows the proposal, and raises to refuse it. The Cancellation ends a question to a person.
+#: Shows the proposal, and raises to reject it. The Cancellation aborts a prompt.
 Agree = Callable[[Proposal, Cancellation], None]
 #: Entered before the first change, and left at the end in every case.
 Hold = Callable[[], AbstractContextManager[None]]
@@ -115,7 +119,7 @@ def run_restore(  # noqa: PLR0913 - all but one are named
     last: bool = False,
     dry_run: bool = False,
 ) -> RestoreOutcome:
-    """Execute or plan one restore, write its result if wanted, and return its outcome. See `run_framed`."""
+    """Execute or plan one restore, write its result to `result_file` if set, and return its outcome."""
     ports = ports or RestorePorts()
 
     def fail(error: BaoBackupError, started: datetime, finished: datetime) -> RestoreOutcome:
@@ -160,8 +164,11 @@ def plan_restore(
     ports: RestorePorts,
 ) -> RestoreOutcome:
     """Do every check of `execute_restore`, and stop before the first change. The outcome has the plan."""
-    stores = ports._replace(store=lambda place, variables: read_only(ports.store(place, variables)))
-    return _with_next_backup(settings, context, environment, show, None, stores)
+
+    def open_read_only(location: BackupLocation, variables: Mapping[str, str]) -> Store:
+        return read_only(ports.store(location, variables))
+
+    return _with_next_backup(settings, context, environment, show, None, ports._replace(store=open_read_only))
 
 
 def _with_next_backup(
@@ -172,32 +179,36 @@ def _with_next_backup(
     hold: Hold | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
-    """As `_execute`, with the warning about the cluster's next backup, and the record for it."""
+    """Run `_execute`, warning beforehand if the next backup will shrink, and recording the cause after."""
     ports = _opening_once(ports)
-    next_backup = NextBackup(settings.own_backups, lambda place: ports.store(place, environment), context)
+    next_backup = NextBackup(
+        settings.own_backups, lambda location: ports.store(location, environment), context
+    )
 
     def review(proposal: Proposal) -> Proposal:
-        stop = context.cancellation
-        complete = stop.wait_for(partial(next_backup.with_forecast, proposal), reads_only=True)
-        agree(complete, stop)
-        return complete
+        cancellation = context.cancellation
+        with_forecast = cancellation.wait_for(partial(next_backup.with_forecast, proposal), reads_only=True)
+        agree(with_forecast, cancellation)
+        return with_forecast
 
     recording = partial(next_backup.recording, hold) if hold else None
-    ended = _execute(settings, context, environment, review, recording, ports)
-    return ended.with_warnings(next_backup.warnings)
+    outcome = _execute(settings, context, environment, review, recording, ports)
+    return outcome.with_warnings(next_backup.warnings)
 
 
 def _opening_once(ports: RestorePorts) -> RestorePorts:
-    """The ports, with one store for all steps that use the same location: opening it may take a login."""
+    """Return ports that open each location's store only once, since opening may require a login."""
     opened: list[tuple[BackupLocation, Store]] = []
 
-    def store(place: BackupLocation, environment: Mapping[str, str]) -> Store:
-        known = next((store for location, store in opened if location == place), None)
-        if known is None:
-            opened.append((place, known := ports.store(place, environment)))
-        return known
+    def open_cached(location: BackupLocation, environment: Mapping[str, str]) -> Store:
+        for cached_location, cached_store in opened:
+            if cached_location == location:
+                return cached_store
+        store = ports.store(location, environment)
+        opened.append((location, store))
+        return store
 
-    return ports._replace(store=store)
+    return ports._replace(store=open_cached)
 
 
 def _execute(
@@ -208,16 +219,21 @@ def _execute(
     hold: Hold | None,
     ports: RestorePorts,
 ) -> RestoreOutcome:
-    """`review` shows the proposal, and returns it with all warnings. Without `hold`, nothing is changed."""
+    """Locate the backup, run the restore flow, and convert its result or error to an outcome.
+
+    `review` shows the proposal, and returns it with all warnings. If `hold` is None, this is a dry run.
+    """
     started = context.clock.now()
-    stop = context.cancellation
-    context = context._replace(identities=stop.wait_for(lambda: identities_in(settings.identities)))
+    cancellation = context.cancellation
+    context = context._replace(identities=cancellation.wait_for(lambda: identities_in(settings.identities)))
     with naming_unmounted(settings):
-        located = stop.wait_for(
-            partial(locate, settings, lambda place: ports.store(place, environment), context, ports.advice)
+        located = cancellation.wait_for(
+            partial(
+                locate, settings, lambda location: ports.store(location, environment), context, ports.advice
+            )
         )
     settings = located.settings
-    source, safety = stop.wait_for(lambda: stores_of(settings, environment, ports))
+    source, safety = cancellation.wait_for(lambda: stores_of(settings, environment, ports))
     if settings.initialize:
         init_flow = _init_flow(located, source, context, ports)
         outcome = RestoreOutcome(*execute_init(settings, init_flow, context, review, hold))
@@ -238,7 +254,7 @@ def _execute(
     try:
         with flow:
             with naming_unmounted(settings):
-                proposal = stop.wait_for(flow.prove)
+                proposal = cancellation.wait_for(flow.prove)
             plan = review(proposal)
             if hold is None:
                 check_accepted(plan)
@@ -247,15 +263,15 @@ def _execute(
                 result = planned(plan, started, context.clock.now())
                 return RestoreOutcome(located.naming_targets(result), plan=plan)
             with hold():
-                done = _carry_out(settings, flow, proposal, stop)
+                completed = _carry_out(settings, flow, proposal, cancellation)
     except BaseException as error:
         if isinstance(error, KeyboardInterrupt | SystemExit):
             raise
-        known = error if isinstance(error, BaoBackupError) else _unforeseen(settings, flow, error)
-        if known.hint == InterruptedRunError.default_hint and not flow.submitted:
-            known.hint = "the backup was not sent to the server; run the command again"
+        failure = error if isinstance(error, BaoBackupError) else _unforeseen(settings, flow, error)
+        if failure.hint == InterruptedRunError.default_hint and not flow.submitted:
+            failure.hint = "the backup was not sent to the server; run the command again"
         result = failed(
-            known,
+            failure,
             started=started,
             finished=context.clock.now(),
             key=flow.key,
@@ -264,8 +280,8 @@ def _execute(
             warnings=flow.warnings,
             safety_key=flow.safety_key,
         )
-        return RestoreOutcome(located.naming_targets(result), known)
-    return RestoreOutcome(located.naming_targets(restored(done)), restored=done)
+        return RestoreOutcome(located.naming_targets(result), failure)
+    return RestoreOutcome(located.naming_targets(restored(completed)), restored=completed)
 
 
 def _init_flow(
@@ -296,19 +312,22 @@ def _init_flow(
 def _carry_out(
     settings: RestoreSettings, flow: RestoreFlow, proposal: Proposal, stop: Cancellation
 ) -> CompletedRestore:
-    """If the restore is given up after its snapshot was sent, its outcome is unknown."""
-    ended = threading.Event()
+    """Execute the proposal, and wait for it unless the run is cancelled.
+
+    Raises RestoreUnknownError if the wait is abandoned after the submission has started.
+    """
+    finished = threading.Event()
 
     def work() -> CompletedRestore:
         try:
             return flow.carry_out(proposal)
         finally:
-            ended.set()
+            finished.set()
 
     try:
         return stop.wait_for(work)
     except InterruptedRunError as error:
-        if ended.is_set() or not flow.submitted:
+        if finished.is_set() or not flow.submitted:
             raise
         raise RestoreUnknownError(f"restore {settings.namespace}/{settings.name}", error.why) from error
 
@@ -327,13 +346,16 @@ def _unforeseen(settings: RestoreSettings, flow: RestoreFlow, error: BaseExcepti
 def stores_of(
     settings: RestoreSettings, environment: Mapping[str, str], ports: RestorePorts
 ) -> tuple[Readable, Store | None]:
-    """The store of the backup, and that of the safety backup. A shared store is opened only once."""
-    source, safety = settings.source, settings.safety
+    """Open the stores of the backup and of the safety backup. A shared store is opened only once."""
+    source = settings.source
+    safety = settings.safety
     if source is None:
-        there: Readable = SnapshotFile(Path(settings.choice.file))
-        return there, ports.store(safety, environment) if safety is not None else None
+        file = SnapshotFile(Path(settings.choice.file))
+        safety_store = ports.store(safety, environment) if safety is not None else None
+        return file, safety_store
     store = ports.store(source, environment)
     if safety is None:
         return store, None
-    same = (source.target, source.credentials) == (safety.target, safety.credentials)
-    return store, store if same else ports.store(safety, environment)
+    if (source.target, source.credentials) == (safety.target, safety.credentials):
+        return store, store
+    return store, ports.store(safety, environment)

@@ -55,7 +55,8 @@ UNNAMED = "default/unnamed"
 #: The name of the token's source in error messages.
 _TOKEN_FILE = "--token-file"  # noqa: S105 - the name of an option
 #: The same bounds as `spec.activeDeadlineSeconds` of an OpenBaoRestore.
-SHORTEST_DEADLINE, LONGEST_DEADLINE = timedelta(seconds=10), timedelta(days=7)
+SHORTEST_DEADLINE = timedelta(seconds=10)
+LONGEST_DEADLINE = timedelta(days=7)
 
 
 @dataclasses.dataclass(frozen=True)
@@ -72,9 +73,9 @@ class RestoreChoice:
     server_name: str = ""
     allow_insecure: bool = False
     token_file: Path | None = None
-    #: The environment variable with the token, where no file has it.
+    #: The environment variable with the token, if there is no token file.
     token_variable: str = ""
-    #: The program that prints the token, where neither a file nor a variable has it.
+    #: The program that prints the token, if neither a file nor a variable has it.
     token_helper: str = ""
     force: bool = False
     accept_other_keys: bool = False
@@ -116,17 +117,17 @@ def settings_of(source: ClusterSelection, choice: RestoreChoice) -> RestoreSetti
 
 
 def is_without_document(source: ClusterSelection) -> bool:
-    """Whether no document counts: --target replaces one that only BAO_BACKUP_CONFIG names."""
+    """Whether the restore uses no document. --target overrides one named only by BAO_BACKUP_CONFIG."""
     return source.config is None or (source.target is not None and not source.config_by_hand)
 
 
 def with_server_of_shell(
     source: ClusterSelection, choice: RestoreChoice, *, without_login: str = ""
 ) -> RestoreChoice:
-    """Without a document, add the server and the login that `bao` has in this shell, as `backup` does.
+    """Fill in the server and token that `bao` would use in this shell, unless there is a document.
 
-    Raises ConfigurationError for an invalid address, and for a missing token: `without_login` is then added
-    to the hint.
+    `backup` does the same. Raises ConfigurationError for an invalid address or a missing token. In the latter
+    case, `no_login_hint` is added to the hint.
     """
     if not is_without_document(source):
         return choice
@@ -156,11 +157,16 @@ def _with_connection(choice: RestoreChoice, connection: ConnectionSpec) -> Resto
 
 def check_choice(choice: RestoreChoice) -> None:
     """Raise ConfigurationError unless exactly one backup is selected and the addresses are valid."""
-    given = {"--key": choice.key, "--latest": choice.latest, "--before": choice.before, "--from": choice.file}
-    names = [name for name, value in given.items() if value]
+    selectors = {
+        "--key": choice.key,
+        "--latest": choice.latest,
+        "--before": choice.before,
+        "--from": choice.file,
+    }
+    names = [name for name, value in selectors.items() if value]
     if len(names) != 1:
-        there = f"{' and '.join(names)} are given" if names else "none is given"
-        why = f"exactly one of --key, --latest, --before and --from must select the backup, and {there}"
+        actual = f"{' and '.join(names)} are given" if names else "none is given"
+        why = f"exactly one of --key, --latest, --before and --from must select the backup, and {actual}"
         raise ConfigurationError(DOING, why, hint="give one of them, or only an ID, a file or latest")
     for address in choice.to:
         parse_address(address)
@@ -172,18 +178,18 @@ def _check_init(choice: RestoreChoice) -> None:
     if choice.unseal_keys and not choice.initialize:
         hint = "add --init if the servers are new; otherwise omit --unseal-keys"
         raise ConfigurationError(DOING, "--unseal-keys needs --init", hint=hint)
-    of_running = {
+    running_server_options = {
         "--token-file": choice.token_file,
         "--accept-other-keys": choice.accept_other_keys,
         "--follow-leader": choice.follow_leader,
     }
-    if choice.initialize and (names := [name for name, value in of_running.items() if value]):
+    if choice.initialize and (names := [name for name, value in running_server_options.items() if value]):
         why = f"--init is for new servers, which have no login, keys or leader, and {names[0]} is given"
         raise ConfigurationError(DOING, why, hint=f"omit {names[0]}")
 
 
 def deadline_of(choice: RestoreChoice) -> timedelta:
-    """The time limit of the restore. Raises ConfigurationError for an invalid one."""
+    """Return the restore's time limit, from --deadline or the default. Raises ConfigurationError."""
     if not choice.deadline:
         return timedelta(seconds=DEFAULT_DEADLINE)
     deadline = parse_duration(choice.deadline)
@@ -194,15 +200,17 @@ def deadline_of(choice: RestoreChoice) -> timedelta:
 
 
 def key_to_restore(typed: str, target: Target, prefix: str, spec: BackupSpec | None) -> str:
-    """The typed name as a key in `target`. Raises ConfigurationError for a URL in another store.
+    """Convert the backup name that the user typed to a key in `target`.
 
-    `spec` has the cluster's targets, of which the error names the one that fits.
+    Raises ConfigurationError for a URL in another store. If one of the targets in `spec` matches that URL,
+    the error suggests it.
     """
     if fits_target(typed, prefix, target):
         return key_in(prefix, typed)
     targets = {name: spec.at(name).target for name in spec.target_names} if spec else {}
-    fitting = [name for name, other in targets.items() if fits_target(typed, prefix, other)]
-    raise other_store_error(typed, prefix, target, f"give --target-name {fitting[0]}" if fitting else "")
+    matching = [name for name, other in targets.items() if fits_target(typed, prefix, other)]
+    hint = f"give --target-name {matching[0]}" if matching else ""
+    raise other_store_error(typed, prefix, target, hint)
 
 
 def _backup_choice(
@@ -213,7 +221,7 @@ def _backup_choice(
     key = ""
     if choice.key:
         key = key_to_restore(choice.key, place.target, prefix, spec) if place else key_in(prefix, choice.key)
-    chosen = BackupChoice(
+    backup_choice = BackupChoice(
         key=key,
         latest=choice.latest,
         before=before,
@@ -222,49 +230,47 @@ def _backup_choice(
         version=choice.version,
         cluster_id=choice.cluster_id,
     )
-    return with_latest_spelled_out(chosen, prefix)
+    return with_latest_spelled_out(backup_choice, prefix)
 
 
 # --- with a document ---------------------------------------------------------------------------
 
 
 def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> RestoreSettings:
-    """Use the document's servers, login and target, unless options replace them."""
-    with open_document(config, source.cluster) as written:
-        document, secrets = (
-            _changed(document_at(written, source.target_name), choice),
-            secrets_beside(config, source.secrets),
-        )
+    """Build the settings from the document's servers, login and target, unless options override them."""
+    with open_document(config, source.cluster) as original:
+        document = _changed(document_at(original, source.target_name), choice)
+        secrets = secrets_beside(config, source.secrets)
         run = settings_from_document(document, secrets)
-        former = _former_addresses(written, secrets, choice)
-        primary = settings_from_document(_changed(written, choice), secrets) if source.target_name else run
-    own = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
-    place = own
+        former_addresses = _former_addresses(original, secrets, choice)
+        primary = settings_from_document(_changed(original, choice), secrets) if source.target_name else run
+    own_location = BackupLocation(target=run.target, credentials=run.credentials, prefix=run.prefix)
+    location = own_location
     if source.target is not None:
         if choice.file is not None:
             raise ConfigurationError(DOING, "--from and --target both name a backup", hint="omit one of them")
-        there = dataclasses.replace(source.of_target(), cluster=f"{run.namespace}/{run.name}")
+        selection = dataclasses.replace(source.of_target(), cluster=f"{run.namespace}/{run.name}")
         # A full key may be another cluster's, wherever the target points.
-        there = there if "/" in choice.key else with_real_target(there)
-        place = _place(open_target(there), run.namespace, run.name)
+        if "/" not in choice.key:
+            selection = with_real_target(selection)
+        location = _place(open_target(selection), run.namespace, run.name)
     elif source.credentials is not None:
         hint = "give --target URL; with --config, use credentialsSecretRef in the document instead"
         raise ConfigurationError(DOING, "--credentials needs --target", hint=hint)
+    uses_secondaries = location is own_location and not source.target_name
     return RestoreSettings(
         namespace=run.namespace,
         name=run.name,
         uid=run.uid,
         bao=_for_restores(document, run, choice),
-        choice=_backup_choice(choice, place, written.spec.backup),
-        source=None if choice.file is not None else place,
-        other_sources=_other_sources(document, run, secrets)
-        if place is own and not source.target_name
-        else (),
+        choice=_backup_choice(choice, location, original.spec.backup),
+        source=None if choice.file is not None else location,
+        other_sources=_other_sources(document, run, secrets) if uses_secondaries else (),
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
         follow_leader=choice.follow_leader,
-        former_addresses=former,
-        safety=own if choice.safety else None,
+        former_addresses=former_addresses,
+        safety=own_location if choice.safety else None,
         signing_key=signing_file_of(run) if choice.safety else "",
         own=OwnBackups(
             location=BackupLocation(
@@ -272,7 +278,7 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
             ),
             drop_percent=primary.inventory_drop_percent,
             signing_key=signing_file_of(primary),
-            fallbacks=fallbacks_among(_other_sources(written, primary, secrets)),
+            fallbacks=fallbacks_among(_other_sources(original, primary, secrets)),
         ),
         trusted_keys=read_trusted_keys(source.trusted_keys) or run.trusted_keys,
         deadline_seconds=deadline_of(choice).total_seconds(),
@@ -280,45 +286,50 @@ def _by_document(source: ClusterSelection, config: Path, choice: RestoreChoice) 
 
 
 def server_of_document(source: ClusterSelection, config: Path, choice: RestoreChoice) -> ServerAccess:
-    """The document's servers and its login for restores, unless options replace them."""
-    with open_document(config, source.cluster) as written:
-        document = _changed(written, choice)
+    """Load the document's servers and restore login, with the command-line overrides applied."""
+    with open_document(config, source.cluster) as original:
+        document = _changed(original, choice)
         run = settings_from_document(document, secrets_beside(config, source.secrets))
     return _for_restores(document, run, choice)
 
 
 def _former_addresses(document: OpenBaoCluster, secrets: str, choice: RestoreChoice) -> tuple[str, ...]:
-    """The document's addresses that --to replaces, for --init."""
+    """Return the document's addresses that --to replaces. Empty without --init."""
     if not (choice.initialize and choice.to) or document.spec.connection is None:
         return ()
     addresses = settings_from_document(document, secrets).bao.connection.addresses
-    given = {parse_address(address).place for address in choice.to}
-    return tuple(address for address in addresses if parse_address(address).place not in given)
+    new_addresses = {parse_address(address).place for address in choice.to}
+    return tuple(address for address in addresses if parse_address(address).place not in new_addresses)
 
 
 def _other_sources(document: OpenBaoCluster, run: RunSettings, secrets: str) -> tuple[OtherSource, ...]:
+    """Return the document's secondary targets as further sources of the backup."""
     backup = document.spec.backup
-    return tuple(
-        OtherSource(name=each.name, location=location, fallback=each.fallback)
-        for each in (backup.secondaries if backup else ())
-        if backup and (location := settings_of_copy(run, backup, each.name, secrets).copies)
-    )
+    if backup is None:
+        return ()
+    sources = []
+    for secondary in backup.secondaries:
+        location = settings_of_copy(run, backup, secondary.name, secrets).copies
+        if location:
+            sources.append(OtherSource(name=secondary.name, location=location, fallback=secondary.fallback))
+    return tuple(sources)
 
 
 def _changed(document: OpenBaoCluster, choice: RestoreChoice) -> OpenBaoCluster:
     """Replace the document's servers and login by those of the options."""
-    given = ConnectionSpec(
+    overrides = ConnectionSpec(
         addresses=choice.to,
         ca_file=absolute_name(choice.ca_file) if choice.ca_file is not None else "",
         server_name=choice.server_name,
         allow_insecure=choice.allow_insecure,
     )
-    return server_with(document, given, absolute_name(choice.token_file) if choice.token_file else "")
+    return server_with(document, overrides, absolute_name(choice.token_file) if choice.token_file else "")
 
 
 def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreChoice) -> ServerAccess:
-    """The login for restores: that of backups, but with the cluster's role for restores if it has one."""
-    role, auth = document.spec.restore.jwt_auth_role, run.bao.auth
+    """Return the server access of backups, but with the cluster's restore role if it has one."""
+    role = document.spec.restore.jwt_auth_role
+    auth = run.bao.auth
     if choice.token_file is not None:
         return replace(run.bao, login_source=_TOKEN_FILE)
     if role and auth.method is AuthMethod.JWT:
@@ -330,27 +341,27 @@ def _for_restores(document: OpenBaoCluster, run: RunSettings, choice: RestoreCho
 
 
 def _without_document(source: ClusterSelection, choice: RestoreChoice) -> RestoreSettings:
-    """Use a target or a file, and a new server."""
+    """Build the settings from options alone: a target or a file, and the server's address."""
     missing = [] if choice.to else ["--to URL or BAO_ADDR"]
     if source.target is None and choice.file is None:
         missing = ["--config FILE, or --target URL", *missing]
     if missing:
         why = f"without a document, {' and '.join(missing)} must be given"
         raise ConfigurationError(DOING, why, hint="give the missing options, or --config FILE")
-    place, namespace, name = _place_without_document(source, choice)
-    if place is None and choice.safety:
+    location, namespace, name = _place_without_document(source, choice)
+    if location is None and choice.safety:
         hint = "give --target URL to store it, or --no-safety-backup to skip it"
         raise ConfigurationError(DOING, "there is no target for the safety backup", hint=hint)
     return RestoreSettings(
         namespace=namespace,
         name=name,
         bao=_bao(choice),
-        choice=_backup_choice(choice, place),
-        source=None if choice.file is not None else place,
+        choice=_backup_choice(choice, location),
+        source=None if choice.file is not None else location,
         force=choice.force,
         accept_other_keys=choice.accept_other_keys,
         follow_leader=choice.follow_leader,
-        safety=place if choice.safety else None,
+        safety=location if choice.safety else None,
         trusted_keys=read_trusted_keys(source.trusted_keys),
         deadline_seconds=deadline_of(choice).total_seconds(),
     )
@@ -379,26 +390,26 @@ def _bao(choice: RestoreChoice) -> ServerAccess:
 def _place_without_document(
     source: ClusterSelection, choice: RestoreChoice
 ) -> tuple[BackupLocation | None, str, str]:
-    """The cluster's folder in the target, and the cluster's namespace and name.
+    """Return the cluster's folder in the target (None without a target), its namespace and its name.
 
     A complete key names its cluster, so the store need not be searched.
     """
-    named = source.cluster or ""
+    cluster = source.cluster or ""
     if source.target is None:
         if source.credentials is not None:
             raise ConfigurationError(DOING, "--credentials needs --target", hint="give --target URL")
-        return None, *_split(named or UNNAMED)
-    if "/" in choice.key.strip("/") or (choice.file is not None and named):
-        namespace, name = _split(named or _cluster_of(backup_path(choice.key) or choice.key))
-        real = with_real_target(dataclasses.replace(source, cluster=f"{namespace}/{name}"), writes=True)
-        target = open_target(real.of_target())
+        return None, *_split(cluster or UNNAMED)
+    if "/" in choice.key.strip("/") or (choice.file is not None and cluster):
+        namespace, name = _split(cluster or _cluster_of(backup_path(choice.key) or choice.key))
+        resolved = with_real_target(dataclasses.replace(source, cluster=f"{namespace}/{name}"), writes=True)
+        target = open_target(resolved.of_target())
         return _place(target, namespace, name), namespace, name
-    there = select_backups(source.of_target(), key=choice.key)
-    return _place(there.target, there.namespace, there.name), there.namespace, there.name
+    selected = select_backups(source.of_target(), key=choice.key)
+    return _place(selected.target, selected.namespace, selected.name), selected.namespace, selected.name
 
 
 def _cluster_of(key: str) -> str:
-    """The cluster in a complete key."""
+    """Extract "namespace/name" from a complete key. Raises ConfigurationError if it has none."""
     folder = key.rpartition("/")[0]
     if parse_key(key, folder) is None or "/" not in folder:
         hint = (

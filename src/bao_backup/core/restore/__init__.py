@@ -1,5 +1,5 @@
-"""The decisions of a restore: which backup, whether it fits the server, and whether it arrived.
+"""Restore decisions: which backup to use, whether it fits the server, and whether it was applied.
 
-Never sends a snapshot, and never guesses: where the evidence is not enough, the verdict is "unknown".
-Start with `backup_choice`, `compatibility` and `verdict`, in the order in which a restore needs them.
+Never sends a snapshot, and never guesses: without enough evidence, the verdict is "unknown". Start with
+`backup_choice`, `compatibility` and `data_origin`, the order in which a restore needs them.
 """

@@ -1,7 +1,7 @@
-"""Selects the backup to restore: by key, the newest good one, the newest good one until a time, or a file.
+"""Selects the backup to restore: by key, the newest good one (optionally up to a time), or a file.
 
-Without an explicit key, only proven backups in the cluster's own folder count. `pre-restore` backups do not,
-because somebody replaced their data on purpose, nor do `break-glass` backups, which need other keys.
+Without an explicit key, only good backups in the cluster's own folder are eligible. `pre-restore` backups are
+not, because their data was replaced on purpose, nor are `break-glass` backups, which need other keys.
 """
 
 from __future__ import annotations
@@ -27,12 +27,12 @@ def check_backup_choice(settings: RestoreSettings) -> None:
     Raises ConfigurationError.
     """
     choice = settings.choice
-    given = {"key": choice.key, "latest": choice.latest, "before": choice.before, "file": choice.file}
-    names = [name for name, value in given.items() if value]
+    selectors = {"key": choice.key, "latest": choice.latest, "before": choice.before, "file": choice.file}
+    names = [name for name, value in selectors.items() if value]
     if len(names) != 1:
-        there = " and ".join(names) or "none of them"
+        actual = " and ".join(names) or "none of them"
         raise ConfigurationError(
-            "choose a backup", f"expected one of key, latest, before and file; got {there}"
+            "choose a backup", f"expected one of key, latest, before and file; got {actual}"
         )
     if choice.file and settings.source is not None:
         raise ConfigurationError("choose a backup", "both a file and a target were given")
@@ -41,7 +41,7 @@ def check_backup_choice(settings: RestoreSettings) -> None:
 
 
 def with_latest_spelled_out(choice: BackupChoice, prefix: str) -> BackupChoice:
-    """The key "latest", as other commands take it, gets the same checks as the selection `latest`."""
+    """Convert the key "latest", which other commands accept, to `latest=True`, for the same checks."""
     if choice.key.removeprefix(f"{prefix}/") != "latest":
         return choice
     return replace(choice, key="", latest=True)
@@ -50,20 +50,20 @@ def with_latest_spelled_out(choice: BackupChoice, prefix: str) -> BackupChoice:
 def candidates(
     choice: BackupChoice, prefix: str, backups: Iterable[StoredBackup]
 ) -> tuple[StoredBackup, ...]:
-    """The backups that `latest` or `before` may select, the best first.
+    """Return the backups that `latest` or `before` may select, newest first.
 
     Raises ObjectNotFoundError, which describes the existing backups.
     """
-    everything = sorted(backups, key=age_order, reverse=True)
-    if found := fitting(choice, everything):
-        return found
+    newest_first = sorted(backups, key=age_order, reverse=True)
+    if eligible := fitting(choice, newest_first):
+        return eligible
     raise ObjectNotFoundError(
-        f"find {_describe(choice)} below {prefix}/", _describe_existing(everything, choice)
+        f"find {_describe(choice)} below {prefix}/", _describe_existing(newest_first, choice)
     )
 
 
 def fitting(choice: BackupChoice, backups: Iterable[StoredBackup]) -> tuple[StoredBackup, ...]:
-    """As `candidates`, in the order of `backups`. There may be none."""
+    """Return the backups that `latest` or `before` may select, in their original order. May be empty."""
     return tuple(
         backup
         for backup in backups
@@ -79,7 +79,7 @@ def taken_too_late(choice: BackupChoice, receipt: Receipt) -> bool:
 
 
 def taken_later_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:
-    """The error if all backups with an early enough slot were taken too late."""
+    """Build the error for when every backup scheduled before the selected time was taken after it."""
     return ObjectNotFoundError(
         f"find {_describe(choice)} below {prefix}/",
         "the backups scheduled before this time were all taken after it",
@@ -87,7 +87,7 @@ def taken_later_error(choice: BackupChoice, prefix: str) -> ObjectNotFoundError:
 
 
 def is_in_folder(key: str, prefix: str) -> bool:
-    """Whether the key is that of a backup in this folder."""
+    """Whether `key` names a backup in the folder `prefix`."""
     return parse_key(key, prefix) is not None
 
 
@@ -98,28 +98,23 @@ def _describe(choice: BackupChoice) -> str:
 
 
 def _describe_existing(backups: list[StoredBackup], choice: BackupChoice) -> str:
+    """Describe the existing backups, and why none is eligible. `backups` are sorted newest first."""
     if not backups:
         return "there is no backup"
-    proven = [backup for backup in backups if backup.good]
-    wrong = sum(backup.damaged or backup.misdated for backup in backups)
-    ordinary = [backup for backup in proven if backup.kind not in KINDS_BY_NAME]
+    good = [backup for backup in backups if backup.good]
+    damaged_or_misdated = sum(backup.damaged or backup.misdated for backup in backups)
+    ordinary = [backup for backup in good if backup.kind not in KINDS_BY_NAME]
+    without_receipt = len(backups) - len(good) - damaged_or_misdated
     parts = [
-        _counted(
-            len(backups) - len(proven) - wrong,
-            "backup",
-            " without a receipt (bao-backup verify can write it)",
-        ),
-        _counted(wrong, "damaged or misdated one", " (select it by its ID or key)"),
-        *(
-            _counted(
-                sum(backup.kind == kind for backup in proven), f"{kind} one", " (select it by its ID or key)"
-            )
-            for kind in sorted(KINDS_BY_NAME)
-        ),
-        _later(ordinary, choice.before),
+        _counted(without_receipt, "backup", " without a receipt (bao-backup verify can write it)"),
+        _counted(damaged_or_misdated, "damaged or misdated one", " (select it by its ID or key)"),
     ]
-    found = " and ".join(part for part in parts if part)
-    return f"there {'is' if found.startswith('1 ') else 'are'} only {found}"
+    for kind in sorted(KINDS_BY_NAME):
+        count = sum(backup.kind == kind for backup in good)
+        parts.append(_counted(count, f"{kind} one", " (select it by its ID or key)"))
+    parts.append(_later(ordinary, choice.before))
+    summary = " and ".join(part for part in parts if part)
+    return f"there {'is' if summary.startswith('1 ') else 'are'} only {summary}"
 
 
 def _counted(count: int, one: str, remark: str) -> str:

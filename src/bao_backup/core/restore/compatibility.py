@@ -18,7 +18,8 @@ from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.contents import Contents, Inventory, Seal, Server
 from bao_backup.core.snapshot.inventory import version_order
 
-#: In seconds. By default, a server reads a request for 30 s (docs/decisions/0011-how-a-restore-ends.md).
+#: A slower read of the backup causes a warning: by default, a server stops reading a request after 30 s
+#: (docs/decisions/0011-how-a-restore-ends.md).
 LONG_TO_READ = 20.0
 CONFIGURE_SEAL = "configure the backup's seal before the next start (no seal stanza for shamir)"
 _REFUSED = "the server will refuse it"
@@ -33,32 +34,32 @@ _SERIES = (
 
 
 def check_expected(what: str, wanted: BackupChoice, contents: Contents, receipt: Receipt | None) -> None:
-    """Raise BackupUnexpectedError for the first unexpected property. `what` names the backup."""
+    """Raise BackupUnexpectedError if the SHA-256, size, cluster id or version differs from `choice`."""
     cluster_id = receipt.cluster.id if receipt else ""
-    pairs = (
+    properties = (
         ("SHA-256", wanted.sha256, contents.sha256),
         ("size", _text(wanted.size), _text(contents.size)),
         ("cluster id", wanted.cluster_id, cluster_id),
         ("version", _plain(wanted.version), _plain(snapshot_version(contents, receipt))),
     )
-    for name, expected, found in pairs:
-        if expected and expected != found:
-            why = f"its {name} is {found}" if found else f"its {name} is unknown"
+    for name, expected, actual in properties:
+        if expected and expected != actual:
+            why = f"its {name} is {actual}" if actual else f"its {name} is unknown"
             raise BackupUnexpectedError(f"restore {what}", f"{why}, expected {expected}")
 
 
 def snapshot_version(contents: Contents, receipt: Receipt | None) -> str:
-    """The newest server version in the snapshot or its receipt. Empty if there is none."""
-    said = receipt.cluster.server_version if receipt else ""
-    return max((contents.inventory.server_version, said), key=version_order)
+    """Return the newer of the server versions in the snapshot and its receipt, or "" if neither has one."""
+    receipt_version = receipt.cluster.server_version if receipt else ""
+    return max((contents.inventory.server_version, receipt_version), key=version_order)
 
 
 def product_of_backup(inventory: Inventory, version: str = "") -> str:
-    """The product that made a backup, "OpenBao" or "Vault". Empty if it is unknown.
+    """Return the product that created a backup: "OpenBao", "Vault", or "" if it is unknown.
 
     Args:
-        inventory: of the snapshot. That of an older receipt may not name the product.
-        version: of the server, from the receipt.
+        inventory: the snapshot's inventory. In older receipts it may not name the product.
+        version: the server version from the receipt.
     """
     return inventory.product or product_of_version(version or inventory.server_version)
 
@@ -68,7 +69,6 @@ def _text(size: int | None) -> str:
 
 
 def _plain(version: str) -> str:
-    """The version without a leading "v"."""
     return version.removeprefix("v")
 
 
@@ -76,7 +76,7 @@ def _plain(version: str) -> str:
 
 
 def compare_products(backup: str, server: str) -> tuple[str, ...]:
-    """A warning if one is known to be Vault and the other OpenBao."""
+    """Return a warning if a Vault backup is restored into OpenBao, or the reverse."""
     if not backup or not server or backup == server:
         return ()
     warning = (
@@ -90,30 +90,34 @@ def compare_products(backup: str, server: str) -> tuple[str, ...]:
 def compare_versions(
     what: str, snapshot: str, server: str, *, force: bool, products: tuple[str, str] = ("", "")
 ) -> tuple[str, ...]:
-    """Warnings about the two versions. Raises SnapshotNewerError for a newer snapshot without force.
+    """Compare the snapshot's version with the server's, and return warnings.
 
-    Even force does not allow a later release series: OpenBao 2.6 accepts the data of 2.7, but can never
-    become active again. Versions are compared as numbers, without build metadata such as "+ent".
-    `products` are those of the snapshot and of the server.
+    Raises SnapshotNewerError for a newer snapshot, unless `force` is set. Even `force` does not allow a later
+    release series: OpenBao 2.6 accepts the data of 2.7, but can never become active again.
+
+    Versions are compared as numbers, without build metadata such as "+ent". `products` is the pair
+    (snapshot's product, server's product).
     """
-    snapshot, server = _plain(snapshot), _plain(server)
-    ours, theirs = version_order(snapshot), version_order(server)
-    if not ours or not theirs:
-        both = f"the snapshot's is {snapshot or 'unknown'}, the server's {server or 'unknown'}"
-        return (*compare_products(*products), f"the versions were not compared: {both}")
+    snapshot = _plain(snapshot)
+    server = _plain(server)
+    snapshot_numbers = version_order(snapshot)
+    server_numbers = version_order(server)
+    if not snapshot_numbers or not server_numbers:
+        versions = f"the snapshot's is {snapshot or 'unknown'}, the server's {server or 'unknown'}"
+        return (*compare_products(*products), f"the versions were not compared: {versions}")
     warnings = [*compare_products(*products)]
-    if ours > theirs:
+    if snapshot_numbers > server_numbers:
         why = f"the backup is from version {snapshot}, and the server runs the older version {server}"
         hint = _SERIES
         if warnings:
             why = f"the backup is from {products[0]} {snapshot}, and the server is {products[1]} {server}"
             hint = f"restore into {products[0]} {snapshot} or a later version"
-        if ours[:2] > theirs[:2]:
+        if snapshot_numbers[:2] > server_numbers[:2]:
             raise SnapshotNewerError(f"restore {what}", why, hint=hint)
         if not force:
             raise SnapshotNewerError(f"restore {what}", why)
         warnings.append(f"the snapshot is from version {snapshot}, newer than the server's {server}")
-    if ours[0] != theirs[0] and not all(products):
+    if snapshot_numbers[0] != server_numbers[0] and not all(products):
         warnings.append(
             f"the snapshot is from version {snapshot}, the server's is {server}: another major version or"
             " product"
@@ -126,16 +130,21 @@ def compare_versions(
 
 
 def needs_other_seal(inventory: Inventory, server: Seal, server_keys: tuple[str, ...]) -> bool:
-    """Whether the server could not start with the backup's data and the seal of its configuration.
+    """Whether the server's configured seal could not open the backup's data at the next start.
 
-    A transit seal only has the version of its key, so different keys cannot be distinguished.
+    A transit seal only records its key's version, so different transit keys cannot be distinguished.
     """
-    backup, keys = inventory.seal, set(inventory.seal_keys)
-    if backup is None:
+    backup_seal = inventory.seal
+    backup_keys = set(inventory.seal_keys)
+    if backup_seal is None:
         return False
-    if backup.type != server.type:
+    if backup_seal.type != server.type:
         return True
-    return backup.type != "transit" and bool(keys and server_keys) and not keys & set(server_keys)
+    return (
+        backup_seal.type != "transit"
+        and bool(backup_keys and server_keys)
+        and not backup_keys & set(server_keys)
+    )
 
 
 def compare_seals(
@@ -147,56 +156,56 @@ def compare_seals(
     force: bool,
     accepted: bool,
 ) -> tuple[str, ...]:
-    """Warnings about the two seals. Equal seals do not prove equal keys.
+    """Compare the backup's seal with the server's, and return warnings. Equal seals may differ in keys.
 
     Args:
-        inventory: of the backup.
-        server: the server's seal.
-        server_keys: the names of its keys. Empty if they are unknown.
-        leader: of the server.
+        inventory: the backup's inventory.
+        server_seal: the server's seal.
+        server_keys: the names of the server's seal keys. Empty if they are unknown.
+        leader: the node that would receive the snapshot.
         force: whether the restore is forced.
-        accepted: somebody said that the keys of the backup's time are at hand.
+        accepted: whether the user confirmed having the keys from the time of the backup.
 
     Raises OtherSealError if the server would accept the backup, but could not start with it.
     """
     if inventory.seal is None:
         return (f"the snapshot does not name its seal; the server's is {server.describe()}",)
-    both = f"the backup's seal is {inventory.seal_in_words}, the server's is {server.describe(server_keys)}"
+    seals = f"the backup's seal is {inventory.seal_in_words}, the server's is {server.describe(server_keys)}"
     if not needs_other_seal(inventory, server, server_keys):
         if server.automatic or inventory.seal == server:
             return ()
-        then = "after the restore it is unsealed with the backup's keys" if force else _REFUSED
-        return (f"{both}: {then}",)
+        consequence = "after the restore it is unsealed with the backup's keys" if force else _REFUSED
+        return (f"{seals}: {consequence}",)
     if not force:
-        return (f"{both}: {_REFUSED}",)
+        return (f"{seals}: {_REFUSED}",)
     if not accepted:
-        raise OtherSealError(f"restore into {leader.address}", f"{both}: {CONFIGURE_SEAL}")
-    return (f"{both}: {CONFIGURE_SEAL}",)
+        raise OtherSealError(f"restore into {leader.address}", f"{seals}: {CONFIGURE_SEAL}")
+    return (f"{seals}: {CONFIGURE_SEAL}",)
 
 
 def compare_clusters(
     receipt: Receipt | None, leader: Leader, *, own: bool, force: bool, automatic: bool = False
 ) -> tuple[str, ...]:
-    """Warnings about the origin of the backup.
+    """Return a warning if the backup is from another cluster or folder, or its cluster is unknown.
 
     Args:
-        receipt: of the backup.
-        leader: of the server.
-        own: the backup is in the cluster's own folder.
+        receipt: the backup's receipt, if it has one.
+        leader: the node that would receive the snapshot.
+        in_own_folder: whether the backup is in the cluster's own folder.
         force: whether the restore is forced.
-        automatic: the backup has an automatic seal. With its key, a server needs no force.
+        automatic_seal: whether the backup has an automatic seal. A server with its key needs no force.
     """
     if receipt is None:
         return (
             "the backup has no receipt: only its own checksums were verified, and its cluster is unknown",
         )
-    there = receipt.cluster
+    origin = receipt.cluster
     if is_foreign(receipt, leader):
-        words = f"the backup is from another cluster ({there.namespace}/{there.name}, id {there.id})"
-        refused = "a server with other keys is likely to refuse it without force: true (--force)"
-        return (words if force or automatic else f"{words}: {refused}",)
+        warning = f"the backup is from another cluster ({origin.namespace}/{origin.name}, id {origin.id})"
+        force_hint = "a server with other keys is likely to refuse it without force: true (--force)"
+        return (warning if force or automatic else f"{warning}: {force_hint}",)
     if not own:
-        return (f"the backup is from another cluster's folder ({there.namespace}/{there.name})",)
+        return (f"the backup is from another cluster's folder ({origin.namespace}/{origin.name})",)
     return ()
 
 
@@ -210,10 +219,10 @@ def may_be_of_other_nodes(
     """Whether the backup is, or may be, from other nodes than the server's.
 
     Args:
-        contents: of the backup.
-        receipt: of the backup.
-        leader: of the server.
-        members: the Raft addresses of the server. None if they are unknown.
+        contents: the backup's contents.
+        receipt: the backup's receipt, if it has one.
+        leader: the node that would receive the snapshot.
+        members: the Raft addresses of the server's cluster. None if they are unknown.
         server_keys: the key generation of the server's data. Empty if it is unknown.
     """
     # A restored copy has the id and the keys of its source, but nodes of its own.
@@ -225,23 +234,24 @@ def may_be_of_other_nodes(
 
 
 def compare_members(contents: Contents, members: Sequence[str] | None) -> tuple[str, ...]:
-    """Warnings about the nodes in a snapshot from other nodes. `members` are the server's, if they are known.
+    """Return a warning that the nodes named in another cluster's snapshot must be unreachable.
 
     After the restore, a standby looks for its leader among these nodes. If one of them still runs, it removes
-    the standby for good (docs/decisions/0011-how-a-restore-ends.md).
+    the standby permanently (docs/decisions/0011-how-a-restore-ends.md). `members` are the server's Raft
+    members, if known. A single node has no standby, and gets no warning.
     """
     if members is not None and len(members) == 1:
         return ()
-    named = ", ".join(server.address for server in contents.meta.servers) or "it does not name them"
+    addresses = ", ".join(server.address for server in contents.meta.servers) or "it does not name them"
     warning = (
-        f"the nodes in the snapshot ({named}) must be gone, or out of reach of this cluster's nodes: a"
+        f"the nodes in the snapshot ({addresses}) must be gone, or out of reach of this cluster's nodes: a"
         " standby that reaches one of them may be removed from its cluster for good"
     )
     return (warning,)
 
 
 def is_from_other_servers(servers: Sequence[Server], members: Sequence[str] | None) -> bool:
-    """Whether the nodes in a snapshot are known to be none of the server's Raft `members`."""
+    """Whether the snapshot's `servers` and the current Raft `members` are both known, and do not overlap."""
     addresses = {server.address for server in servers}
     return bool(members and addresses and addresses.isdisjoint(members))
 
@@ -249,27 +259,30 @@ def is_from_other_servers(servers: Sequence[Server], members: Sequence[str] | No
 def compare_safety_backup(
     contents: Contents, receipt: Receipt | None, members: Sequence[str] | None
 ) -> tuple[str, ...]:
-    """A warning about the safety backup of a restore into other servers.
+    """Return a warning if the backup is a safety backup that was taken from other servers.
 
-    It is in the cluster's own folder, and that of a restored copy even has the cluster's id and keys.
+    Such a backup is in the cluster's own folder. If taken from a restored copy, it even has the cluster's id
+    and keys.
     """
     is_safety = receipt is not None and receipt.trigger is Trigger.PRE_RESTORE
     if not (is_safety and is_from_other_servers(contents.meta.servers, members)):
         return ()
-    named = ", ".join(server.address for server in contents.meta.servers)
-    return (f"this safety backup was taken from other servers ({named}): it does not undo a restore here",)
+    addresses = ", ".join(server.address for server in contents.meta.servers)
+    return (
+        f"this safety backup was taken from other servers ({addresses}): it does not undo a restore here",
+    )
 
 
 def is_foreign(receipt: Receipt | None, leader: Leader) -> bool:
-    """Whether the backup is known to be of another cluster than the server's."""
+    """Whether the cluster ids of the backup and the server are both known, and differ."""
     ids = {receipt.cluster.id if receipt else "", leader.cluster_id}
     return len(ids - {""}) == 2
 
 
 def unseal_keys_differ(inventory: Inventory, server: Seal, receipt: Receipt | None, leader: Leader) -> bool:
-    """Whether another key generation is certain to mean other unseal keys.
+    """Whether a different key generation definitely implies different unseal keys.
 
-    OpenBao's `sys/rotate/root` makes a new generation, and keeps the unseal keys.
+    It does not always: OpenBao's `sys/rotate/root` starts a new generation, but keeps the unseal keys.
     """
     return is_foreign(receipt, leader) or inventory.seal not in (None, server)
 
@@ -283,47 +296,45 @@ def compare_keys(
     seal: Seal,
     accepted: bool,
 ) -> tuple[str, ...]:
-    """Warnings about the unseal keys that are valid after a forced restore.
+    """Return warnings about which unseal keys are valid after a forced restore.
 
     Args:
-        contents: of the backup.
+        contents: the backup's contents.
         server_keys: the key generation of the server's data. Empty if it is unknown.
-        receipt: of the backup.
-        leader: of the server.
-        seal: the server's.
-        accepted: somebody said that the keys of the backup's time are at hand.
+        receipt: the backup's receipt, if it has one.
+        leader: the node that would receive the snapshot.
+        seal: the server's seal.
+        accepted: whether the user confirmed having the keys from the time of the backup.
 
     Raises OtherKeysError if the backup is from this cluster, but from before a rekey: the server would
     continue to work until its next start, and then need the old keys.
     """
     if contents.inventory.seal is not None and contents.inventory.seal.automatic:
-        return ()  # automatic seals: they were compared already
-    backup = contents.inventory.key_generation
-    if not server_keys or not backup:
+        return ()  # `compare_seals` covers automatic seals
+    backup_keys = contents.inventory.key_generation
+    if not server_keys or not backup_keys:
         return ("the current unseal keys may not work afterwards: keep those from the time of the backup",)
-    if backup == server_keys:
+    if backup_keys == server_keys:
         return ()
-    words, since = (
-        "afterwards only the unseal keys from the time of the backup will unseal the server",
-        "a rekey",
-    )
+    warning = "afterwards only the unseal keys from the time of the backup will unseal the server"
+    cause = "a rekey"
     if unseal_keys_differ(contents.inventory, seal, receipt, leader):
-        words += ", not the current seal" if seal.automatic else ", not the current ones"
+        warning += ", not the current seal" if seal.automatic else ", not the current ones"
     else:
-        words += "; they match the current ones only if just the root key was rotated"
-        since += ", or a rotation of the root key"
-    same = receipt is not None and bool(leader.cluster_id) and receipt.cluster.id == leader.cluster_id
-    if same and not accepted:
-        why = f"the keys have changed since the backup ({since}): {words}"
+        warning += "; they match the current ones only if just the root key was rotated"
+        cause += ", or a rotation of the root key"
+    same_cluster = receipt is not None and bool(leader.cluster_id) and receipt.cluster.id == leader.cluster_id
+    if same_cluster and not accepted:
+        why = f"the keys have changed since the backup ({cause}): {warning}"
         raise OtherKeysError(f"restore into {leader.address}", why)
-    return (words,)
+    return (warning,)
 
 
 def slow_source(seconds: float) -> tuple[str, ...]:
-    """A warning about a backup that took long to read."""
+    """Return a warning if reading the backup took so long that the upload may time out."""
     if seconds < LONG_TO_READ:
         return ()
-    unless = "unless the http_read_timeout of its listener is longer"
+    caveat = "unless the http_read_timeout of its listener is longer"
     return (
-        f"reading the backup took {seconds:.0f} s: the server refuses uploads slower than 30 s, {unless}",
+        f"reading the backup took {seconds:.0f} s: the server refuses uploads slower than 30 s, {caveat}",
     )

@@ -1,13 +1,12 @@
-"""Evidence of the origin of a settled leader's data: the backup, or the time before the restore.
+"""Decides whether a settled leader holds the backup's data, or still its data from before the restore.
 
-A comparison of records is the best evidence. If records cannot be read, a marker is the evidence: it was
-written into the server's data just before the snapshot was sent, so only other data lacks it. A refusal,
-silence, and a login that is gone are no evidence (docs/decisions/0017-evidence-of-a-restore.md).
+The best evidence is a comparison of records. If records cannot be read, a marker is used: it is written into
+the server's data just before the snapshot is sent, so it is missing only if the data was replaced. A denied
+request, a missing response and an invalidated login are not evidence.
 
-Tells a backup from its neighbours: the other backups of its cluster, which share most of its records.
-
-A server whose records differ from the backup's was written to since, or has the data of a neighbour
-(docs/decisions/0017-evidence-of-a-restore.md).
+A server whose records differ from the backup's has either been written to since, or holds the data of a
+neighbour: another backup of the same cluster, which shares most of its records. `Similarity` distinguishes
+the two cases. See docs/decisions/0017-evidence-of-a-restore.md.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from bao_backup.core.server.nodes import Leader
 from bao_backup.core.snapshot.record_comparison import DataOrigin, RecordComparison
 from bao_backup.core.values import Value
 
-#: How many newer backups are compared at most, and how many older ones.
+#: The maximum number of backups to compare in each direction, newer and older.
 MOST_NEIGHBOURS = 5
 
 
@@ -34,7 +33,7 @@ class Basis(StrEnum):
     #: The cluster's id.
     IDENTITY = "identity"
     MARKER = "marker"
-    #: There was nothing to ask for.
+    #: No evidence was available.
     NONE = "none"
 
 
@@ -49,36 +48,40 @@ class Evidence(Value, frozen=True, kw_only=True):
 
     origin: DataOrigin
     basis: Basis = Basis.NONE
-    #: For people, after "https://a:8200": "holds 131 of the 132 records of the backup; ...".
+    #: A message that follows the server's address: "holds 131 of the 132 records of the backup; ...".
     text: str
-    #: What the evidence does not cover, for people. Empty if it covers everything.
+    #: A message about what the evidence does not cover. Empty if it covers everything.
     doubt: str = ""
-    #: The origin is unknown, and asking this leader again cannot change that.
+    #: The origin is unknown, and querying this leader again cannot change that.
     final: bool = False
 
 
 def evidence_of_records(comparison: RecordComparison) -> Evidence:
-    """Evidence from a comparison of records."""
-    text, doubt = f"holds {comparison.describe()}", comparison.doubt
-    return Evidence(origin=comparison.origin, basis=Basis.RECORDS, text=text, doubt=doubt)
+    """Convert a comparison of records to evidence."""
+    text = f"holds {comparison.describe()}"
+    return Evidence(origin=comparison.origin, basis=Basis.RECORDS, text=text, doubt=comparison.doubt)
 
 
 def evidence_of_identity(submitted: Submitted, now: Leader) -> Evidence | None:
-    """Evidence from the cluster's id, which is part of the data. None if it did not change or is unknown."""
-    before = submitted.leader.cluster_id
-    if not before or not now.cluster_id or now.cluster_id == before:
+    """Return evidence of a restore if the cluster id has changed, or None if it is unchanged or unknown.
+
+    The id is part of the server's data.
+    """
+    previous_id = submitted.leader.cluster_id
+    if not previous_id or not now.cluster_id or now.cluster_id == previous_id:
         return None
-    text = f"has the cluster id {now.cluster_id}, and had {before} before"
+    text = f"has the cluster id {now.cluster_id}, and had {previous_id} before"
     return Evidence(origin=DataOrigin.BACKUP, basis=Basis.IDENTITY, text=text, doubt=_NOT_COMPARED)
 
 
 def evidence_of_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
-    """Evidence from the marker.
+    """Derive evidence from the marker's presence or absence.
 
     Args:
-        sample: who leads. A standby may not have received the marker yet, so its "no" shows nothing.
-        found: whether the server's data has the marker. None without a marker, after its expiry, or without
-            an answer.
+        sample: the cluster's health. Only absence on the leader counts: a standby may not have received
+            the marker yet.
+        found: whether the server's data contains the marker. None if there is no marker, it has expired, or
+            the server did not respond.
     """
     if found:
         text = "still has the marker that was written just before the snapshot was sent"
@@ -90,15 +93,15 @@ def evidence_of_marker(sample: HealthSample, *, found: bool | None) -> Evidence:
 
 
 def combine(comparison: RecordComparison, other: Evidence, *, settled: bool) -> Evidence:
-    """The evidence of the records together with that of the cluster's id or of the marker.
+    """Combine a comparison of records with the evidence from the cluster id or the marker.
 
-    If those show that the data was replaced, the records need only be related to the backup's: clients may
-    have changed any number since.
+    If `other` shows that the data was replaced, the records need only be related to the backup's: clients
+    may have changed any number of them since.
 
     Args:
-        comparison: of the records.
-        other: of the cluster's id or of the marker.
-        settled: no snapshot can still be applied, whatever `other` shows.
+        comparison: the comparison of the server's records with the backup's.
+        other: the evidence from the cluster id or the marker.
+        settled: whether it is too late for any snapshot to be applied, regardless of `other`.
     """
     records = evidence_of_records(comparison)
     if records.origin is DataOrigin.BACKUP:
@@ -120,12 +123,12 @@ class Verdict(StrEnum):
     RESTORED = "restored"
     NOT_RESTORED = "not restored"
     NOT_YET = "not yet"
-    #: Waiting will not tell.
+    #: Further waiting cannot decide it.
     UNKNOWN = "unknown"
 
 
 def conclude(submitted: Submitted, sample: HealthSample, evidence: Evidence) -> Verdict:
-    """The verdict on a settled leader.
+    """Decide from a settled leader's evidence whether the backup was restored.
 
     Old data means "not restored" only under a new leader: the one that received the snapshot may still apply
     it. A standby never proves "not restored", because its data may be older than the leader's.
@@ -142,29 +145,32 @@ def conclude(submitted: Submitted, sample: HealthSample, evidence: Evidence) -> 
 
 
 class Likeness(StrEnum):
-    """How well a neighbour fits a server's data, compared with the backup."""
+    """Whether the server's data matches a neighbouring backup better than the selected backup."""
 
-    #: The server has a write of the neighbour that the backup lacks: its data is not the backup's.
+    #: The server has a write that only the neighbour contains: its data is not the backup's.
     CERTAIN = "certain"
     #: The server differs less from the neighbour. Clients that delete records can cause that, too.
     CLOSER = "closer"
     #: It makes no difference to the server's data which of the two was restored.
     NO_CLOSER = "no closer"
-    #: The server has a write of the backup that the neighbour lacks. So do the backups beyond it.
+    #: The server has a write that only the backup contains. This rules out more distant neighbours too.
     RULED_OUT = "ruled out"
 
 
 def neighbours_of(key: str, backups: Iterable[StoredBackup]) -> tuple[list[StoredBackup], ...]:
-    """The newer and the older backups, each nearest first. `backups` are sorted newest first."""
+    """Return two lists: the backups newer than `key` and those older, each nearest first.
+
+    `backups` must be sorted newest first. Returns () if `key` is not among them.
+    """
     present = [backup for backup in backups if not backup.lost]
-    for place, backup in enumerate(present):
+    for index, backup in enumerate(present):
         if backup.key == key:
-            return present[:place][::-1], present[place + 1 :]
+            return present[:index][::-1], present[index + 1 :]
     return ()
 
 
 def likeness(comparison: RecordComparison) -> Likeness:
-    """Judge a comparison in which a neighbour took the place of the data from before."""
+    """Classify a neighbour from a `comparison` whose `before_*` fields refer to that neighbour."""
     if comparison.before_witnesses_held:
         return Likeness.CERTAIN
     if comparison.backup_witnesses_held:
@@ -174,12 +180,15 @@ def likeness(comparison: RecordComparison) -> Likeness:
 
 
 def needs_neighbours(comparison: RecordComparison) -> bool:
-    """Whether a restore that was seen to be applied must rule out the neighbours: over 1% has changed."""
+    """Whether the server is missing over 1% of the backup's records, so neighbours must be ruled out.
+
+    This applies to a restore that was observed to be applied.
+    """
     return 100 * comparison.backup_missing > comparison.backup
 
 
 def describe_likeness(key: str, comparison: RecordComparison) -> str:
-    """Why the server's data may be that of the neighbour `key`."""
+    """Explain why the server's data may come from the neighbouring backup `key`."""
     if likeness(comparison) is Likeness.CERTAIN:
         count = comparison.before_witnesses_held
         return f"it holds another backup's data: {count:,} of its records are in {key}, and not in this one"

@@ -10,7 +10,7 @@ from bao_backup.core.values import Moment, Value
 
 
 class RestorePlan(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """The facts of a proposal for scripts, besides those in the result."""
+    """A machine-readable summary of a proposal, which supplements the run's result."""
 
     cluster: str
     #: The location of the backup: "s3://bucket/key".
@@ -25,20 +25,20 @@ class RestorePlan(Value, frozen=True, kw_only=True, omit_defaults=False):
     force: bool
     #: The folder of the safety backup. Empty without one.
     safety_backup: str
-    #: Which keys open the server afterwards, for people.
+    #: A message that says which keys unseal the server afterwards.
     unseal_keys: str
 
 
 def plan_of(proposal: Proposal) -> RestorePlan:
-    """The facts of the proposal."""
-    new = proposal.new_nodes if isinstance(proposal, InitProposal) else ()
+    """Build the plan that a dry run reports for `proposal`."""
+    new_nodes = proposal.new_nodes if isinstance(proposal, InitProposal) else ()
     return RestorePlan(
         cluster=f"{proposal.namespace}/{proposal.name}",
         backup=proposal.location,
         taken=proposal.receipt.taken if proposal.receipt else None,
         server=proposal.leader.address,
-        initialize=bool(new),
-        joining=tuple(node.address for node in new[1:]),
+        initialize=bool(new_nodes),
+        joining=tuple(node.address for node in new_nodes[1:]),
         force=proposal.force,
         safety_backup=proposal.safety,
         unseal_keys=proposal.keys_in_words,
@@ -46,7 +46,7 @@ def plan_of(proposal: Proposal) -> RestorePlan:
 
 
 def check_accepted(proposal: Proposal) -> None:
-    """Raise the error that the real restore would get from the server, if that is certain."""
+    """Raise the real restore's error if the server is certain to reject the snapshot."""
     if proposal.will_be_refused:
         doing = f"restore {proposal.location} to {proposal.leader.address}"
         why = "the server would refuse the snapshot, which was sealed with other keys"

@@ -1,4 +1,4 @@
-"""The texts about the end of a restore into new servers: their state, and what to do."""
+"""Messages for the outcome of a restore into new servers: their state, and the next steps."""
 
 from __future__ import annotations
 
@@ -21,17 +21,17 @@ from bao_backup.core.server.node_status import NodeStatus
 from bao_backup.core.server.nodes import NodeState
 
 _NOT_AGAIN = "do not restore again"
-#: How the refusals that all restores share say that the server is untouched.
+#: The phrase in general restore errors that says the server is untouched.
 _NOT_RESTORED = "nothing was restored"
 
 
 class InitStage(Enum):
-    """What is known about the first node."""
+    """How far the restore of the first node is known to have progressed."""
 
     UNTOUCHED = auto()
-    #: It was asked to initialise itself, and has not answered.
+    #: The initialisation request was sent, and there is no response yet.
     INITIALIZING = auto()
-    #: It has throwaway keys, and lacks the backup.
+    #: It has throwaway keys, but not the backup.
     INITIALIZED = auto()
     #: It may have received the whole backup.
     SENT = auto()
@@ -42,10 +42,12 @@ class InitStage(Enum):
 
 
 def explain_failure(error: BaoBackupError, stage: InitStage, proposal: InitProposal | None) -> BaoBackupError:
-    """The error that ends the run at this stage. Its hint says the server's state, and what to do."""
+    """Return the error to report for a failure at `stage`, with the server's state and the next steps."""
     if proposal is None or stage is InitStage.UNTOUCHED:
         error.hint = error.hint.replace(_NOT_RESTORED, UNCHANGED)
-        return _with_hint(error, error.hint if UNCHANGED in error.hint else _then(UNCHANGED, error, ""))
+        if UNCHANGED in error.hint:
+            return error
+        return _with_hint(error, _then(UNCHANGED, error, ""))
     first = proposal.new_nodes[0]
     if stage in (InitStage.INITIALIZING, InitStage.INITIALIZED):
         verb = "may be" if stage is InitStage.INITIALIZING else "is"
@@ -60,6 +62,7 @@ def explain_failure(error: BaoBackupError, stage: InitStage, proposal: InitPropo
 
 
 def _after_restore(error: BaoBackupError, proposal: InitProposal, *, is_serving: bool) -> BaoBackupError:
+    """Return the error to report for a failure after the first node has the backup."""
     if isinstance(error, RestoreSealedError | NodesNotJoinedError):
         return error
     first = proposal.new_nodes[0]
@@ -72,12 +75,20 @@ def _after_restore(error: BaoBackupError, proposal: InitProposal, *, is_serving:
 
 
 def _then(state: str, error: BaoBackupError, step: str) -> str:
-    """The state, the error's own advice, and a step. General advice is about other runs, and is left out."""
-    is_general = error.hint == error.default_hint and isinstance(
+    """Join the server's state, the error's hint and the next step into one hint.
+
+    A default hint is written for other kinds of run, so it is dropped after an interrupt, or if `step`
+    replaces it.
+    """
+    has_default_hint = error.hint == error.default_hint and isinstance(
         error, InterruptedRunError | RestoreError | LeaderLostError
     )
-    own = "" if is_general and (step or isinstance(error, InterruptedRunError)) else error.hint
-    return "; ".join(filter(None, (state, own, step or ("" if own else "run the command again"))))
+    error_hint = error.hint
+    if has_default_hint and (step or isinstance(error, InterruptedRunError)):
+        error_hint = ""
+    if not step and not error_hint:
+        step = "run the command again"
+    return "; ".join(filter(None, (state, error_hint, step)))
 
 
 def _with_hint(error: BaoBackupError, hint: str) -> BaoBackupError:
@@ -98,26 +109,30 @@ def _start_over(proposal: InitProposal) -> str:
 
 
 def _find_out(proposal: InitProposal) -> str:
-    """New servers hold nothing else, so starting over is always safe."""
+    """Return a hint on how to check whether the first node has the backup, and what to do in either case.
+
+    New servers hold no other data, so starting over is always safe.
+    """
     first = proposal.new_nodes[0]
     if not proposal.seal.automatic:
         keys = describe_needed_keys(proposal.seal)
-        sign = f"it seals itself and then opens with {keys} ({_unseal(proposal, first)})"
+        criterion = f"it seals itself and then opens with {keys} ({_unseal(proposal, first)})"
     elif expected := _expected_id(proposal):
-        sign = f"{_command(proposal, 'status', first)} shows the cluster id {expected}"
+        criterion = f"{_command(proposal, 'status', first)} shows the cluster id {expected}"
     else:
-        sign = "a login from the time of the backup works"
+        criterion = "a login from the time of the backup works"
     steps = steps_after(proposal, sealed=False, waiting=proposal.new_nodes[1:])
-    then = f"; if it has the backup, {'; '.join(steps)}" if steps else ""
+    if_restored = f"; if it has the backup, {'; '.join(steps)}" if steps else ""
     return (
-        f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {sign};"
-        f" otherwise {_start_over(proposal)}{then}"
+        f"{first.name} is initialised with throwaway keys, and may have the backup: it does if {criterion};"
+        f" otherwise {_start_over(proposal)}{if_restored}"
     )
 
 
 def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
-    """The error for a server with an automatic seal that has sealed itself in the restore."""
-    first, seal = proposal.new_nodes[0], proposal.contents.inventory.seal_in_words
+    """Build the error for a server with an automatic seal that sealed itself during the restore."""
+    first = proposal.new_nodes[0]
+    seal = proposal.contents.inventory.seal_in_words
     why = f"it has sealed itself, which happens if its seal lacks the backup's key ({seal})"
     hint = (
         "give every server the seal of the backup with the same key as at the time of the backup, and"
@@ -128,7 +143,7 @@ def wrong_seal_key_error(proposal: InitProposal) -> RestoreSealedError:
 
 
 def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> NodesNotJoinedError:
-    """The error for nodes that have not joined. Their descriptions say why."""
+    """Build the error for the `waiting` nodes, which have not joined the cluster."""
     first = proposal.new_nodes[0]
     why = "; ".join(f"{node.name}: {node.description}" for node in waiting)
     state = f"{first.name} serves the backup: {_NOT_AGAIN}; the logs of the others say why they do not join"
@@ -140,14 +155,16 @@ def not_joined_error(proposal: InitProposal, waiting: Sequence[NodeStatus]) -> N
 
 
 def steps_after(proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeStatus]) -> tuple[str, ...]:
-    """What a person must do before all nodes serve the backup, in order.
+    """Return the manual steps, in order, that remain until all nodes serve the backup.
 
     Args:
         proposal: the restore.
         sealed: whether the first node is sealed.
         waiting: the other nodes that are not unsealed members, as they were last seen.
     """
-    first, seal, steps = proposal.new_nodes[0], proposal.seal, list[str]()
+    first = proposal.new_nodes[0]
+    seal = proposal.seal
+    steps: list[str] = []
     if seal.automatic:
         steps.append(_restart(proposal))
     elif sealed:
@@ -169,7 +186,10 @@ def steps_after(proposal: InitProposal, *, sealed: bool, waiting: Sequence[NodeS
 
 
 def _restart(proposal: InitProposal) -> str:
-    """See docs/decisions/0035-restore-into-new-servers.md."""
+    """Return the instruction to restart the servers, which an automatic seal requires.
+
+    See docs/decisions/0035-restore-into-new-servers.md.
+    """
     first = proposal.new_nodes[0].name
     return (
         f"restart every unsealed server once, one at a time, and {first} last: until then they may use the"
@@ -183,20 +203,20 @@ def _unseal(proposal: InitProposal, node: NodeStatus) -> str:
 
 
 def _join(proposal: InitProposal, node: NodeStatus) -> str:
-    trust = [f"-leader-ca-cert=@{proposal.ca_file}"] if proposal.ca_file else []
-    return _command(proposal, "operator raft join", node, *trust, proposal.new_nodes[0].address)
+    ca_flags = [f"-leader-ca-cert=@{proposal.ca_file}"] if proposal.ca_file else []
+    return _command(proposal, "operator raft join", node, *ca_flags, proposal.new_nodes[0].address)
 
 
 def _command(proposal: InitProposal, command: str, node: NodeStatus, *arguments: str) -> str:
-    """A command of the server's own program, for this node."""
+    """Format a `bao` or `vault` command line for `node`, in backticks."""
     program = "vault" if proposal.leader.product == VAULT else "bao"
     options = {"address": node.address, "ca-cert": proposal.ca_file, "tls-server-name": proposal.server_name}
-    words = [f"-{name}={value}" for name, value in options.items() if value]
-    return f"`{program} {command} {shlex.join([*words, *arguments])}`"
+    flags = [f"-{name}={value}" for name, value in options.items() if value]
+    return f"`{program} {command} {shlex.join([*flags, *arguments])}`"
 
 
 def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:
-    """What a run without a login has not confirmed. `first` is the first node at the end."""
+    """List what the run could not confirm without a login. `first` is the first node's final status."""
     if not first.is_unsealed:
         return ("whether anybody has the unseal keys, and whether the server starts with this data",)
     logins = "secrets, logins and the Raft members, because that needs a login"
@@ -206,7 +226,7 @@ def describe_unchecked(proposal: InitProposal, first: NodeStatus) -> tuple[str, 
 
 
 def compare_cluster_ids(proposal: InitProposal, first: NodeStatus) -> tuple[str, ...]:
-    """A warning if the restored server has another cluster id than the backup's receipt."""
+    """Return a warning if the restored server's cluster id differs from the one in the receipt."""
     expected = _expected_id(proposal)
     if not expected or first.cluster_id in ("", expected):
         return ()

@@ -1,4 +1,4 @@
-"""The decisions of a restore into new servers, before any of them is touched."""
+"""Checks and plans a restore into new servers, before any of them is changed."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
 
     #: The new nodes. The first one gets the backup, and the others join it.
     new_nodes: tuple[NodeStatus, ...]
-    #: The given addresses at which no server answers.
+    #: The given addresses at which no server responds.
     absent: tuple[NodeStatus, ...] = ()
     #: Whether unseal keys were given. They open the backup.
     has_keys: bool = False
@@ -43,7 +43,7 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
 
     @property
     def keys_in_words(self) -> str:
-        """Say what opens the servers afterwards."""
+        """A message that says which keys unseal the servers afterwards."""
         if self.seal.automatic:
             return (
                 "the backup's seal will unseal the servers; the recovery keys are those from the time of"
@@ -57,12 +57,13 @@ class InitProposal(Proposal, frozen=True, kw_only=True):
         """Describe the restore for a log, one fact per line, warnings last."""
         first, *others = self.new_nodes
         taken = self.receipt.taken if self.receipt else None
-        since = f", taken {time_in_words(taken)}" if taken else ""
-        what = f"{size_in_words(self.contents.size)}, Raft index {self.contents.meta.index}"
+        taken_note = f", taken {time_in_words(taken)}" if taken else ""
+        details = f"{size_in_words(self.contents.size)}, Raft index {self.contents.meta.index}"
+        version = self.version or "unknown"
         return (
             f"initialises: {first.name}, version {first.version or 'unknown'}",
             *(f"joins it:    {node.name}" for node in others),
-            f"with:        {self.location}{since}, {what}, version {self.version or 'unknown'}, verified",
+            f"with:        {self.location}{taken_note}, {details}, version {version}, verified",
             f"keys:        {self.keys_in_words}",
             *(f"warning:     {warning}" for warning in self.warnings),
         )
@@ -89,13 +90,16 @@ class CompletedInit(CompletedRestore, frozen=True, kw_only=True):
 
 
 def describe_needed_keys(seal: Seal) -> str:
-    """The keys that open a Shamir seal of a backup."""
-    some = "the unseal key" if seal.shares == 1 else f"{seal.threshold} of the {seal.shares} unseal keys"
-    return f"{some} from the time of the backup"
+    """Describe the unseal keys that a backup with this Shamir seal needs."""
+    keys = "the unseal key" if seal.shares == 1 else f"{seal.threshold} of the {seal.shares} unseal keys"
+    return f"{keys} from the time of the backup"
 
 
 def seal_of_backup(inventory: Inventory, *, keys_given: bool) -> Seal:
-    """The seal to initialise the server with. Raises if it is unknown, or if it takes no unseal keys."""
+    """Return the backup's seal, with which the server is to be initialised.
+
+    Raises OtherSealError if it is unknown, and ConfigurationError if keys were given for an automatic seal.
+    """
     seal = inventory.seal
     if seal is None:
         hint = f"{UNCHANGED}; initialise and unseal a server yourself, then restore with --force"
@@ -111,8 +115,8 @@ def refuse_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str)
 
     `seal` and `cluster_id` are the backup's. The id is empty if it is unknown.
     """
-    found = [f"{node.name} is initialised ({node.description})" for node in nodes if node.initialized]
-    if not found:
+    problems = [f"{node.name} is initialised ({node.description})" for node in nodes if node.initialized]
+    if not problems:
         return
     hint = AlreadyInitializedError.default_hint
     leaders = [node for node in nodes if node.state is NodeState.ACTIVE and node.cluster_id == cluster_id]
@@ -124,11 +128,14 @@ def refuse_initialized(nodes: Sequence[NodeStatus], seal: Seal, cluster_id: str)
             " it, and let new nodes join it; if it has joined a running cluster by its retry_join, only"
             " unseal it; if you do not need its data, stop the new servers and empty their data folders"
         )
-    raise AlreadyInitializedError(_DOING, "; ".join(found), hint=hint)
+    raise AlreadyInitializedError(_DOING, "; ".join(problems), hint=hint)
 
 
 def _complete_cluster(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Seal) -> str:
-    """The hint if the backup's cluster runs: one node was replaced, or a restore was interrupted."""
+    """Return the next steps for when the backup's cluster is already running.
+
+    This happens if one node was replaced, or a restore was interrupted.
+    """
 
     def names(state: NodeState) -> str:
         return ", ".join(node.name for node in nodes if node.state is state)
@@ -143,58 +150,63 @@ def _complete_cluster(leader: NodeStatus, nodes: Sequence[NodeStatus], seal: Sea
         )
     elif sealed := names(NodeState.SEALED):
         steps.append(f"unseal {sealed}")
-    if new := names(NodeState.NOT_INITIALISED):
-        then = "" if seal.automatic else ", and then unseal"
-        steps.append(f"join {new} to it, by retry_join or `operator raft join`{then}")
+    if uninitialized := names(NodeState.NOT_INITIALISED):
+        unseal_step = "" if seal.automatic else ", and then unseal"
+        steps.append(f"join {uninitialized} to it, by retry_join or `operator raft join`{unseal_step}")
     steps.append("to roll its data back, restore without --init")
     return "; ".join(steps)
 
 
 def refuse_unverified(nodes: Sequence[NodeStatus]) -> None:
-    """Raise a LeaderError if something listens that cannot be asked: it may be initialised."""
-    found = [f"{node.name}: {node.description}" for node in nodes if node.tls_mismatch]
-    if found:
-        kind = ServerUntrustedError if any(node.untrusted for node in nodes) else ServerAddressError
-        raise kind("find out whether the servers are initialised", "; ".join(found))
+    """Raise a LeaderError if TLS prevents querying a listening server, which may be initialised."""
+    problems = [f"{node.name}: {node.description}" for node in nodes if node.tls_mismatch]
+    if problems:
+        error_class = ServerUntrustedError if any(node.untrusted for node in nodes) else ServerAddressError
+        raise error_class("find out whether the servers are initialised", "; ".join(problems))
 
 
 def no_server_error(nodes: Sequence[NodeStatus]) -> LeaderError:
-    """The error if no new server answers."""
+    """Build the error for when no uninitialised server responds."""
     why = ", ".join(f"{node.name}: {node.description}" for node in nodes)
     hint = "start the new servers, with empty data folders, and check their addresses"
     return LeaderError("find a server that is not initialised", why, hint=hint)
 
 
 def sort_nodes(nodes: Sequence[NodeStatus]) -> tuple[tuple[NodeStatus, ...], tuple[NodeStatus, ...]]:
-    """The new nodes, and the addresses without one.
+    """Deduplicate `nodes`, and split them into the uninitialised ones and all others.
 
-    A host with IPv4 and IPv6 addresses is one node, so only one family of each address counts. Of
-    several spellings of an address, the first one counts.
+    A host with IPv4 and IPv6 addresses is one node, so only one address family is kept. Of several spellings
+    of an address, the first is kept.
     """
-    new = [node for node in nodes if node.state is NodeState.NOT_INITIALISED]
-    on_ipv4 = {node.address for node in new if ":" not in node.ip}
-    on_ipv6 = {node.address for node in new} - on_ipv4
-    by_place: dict[tuple[object, ...], NodeStatus] = {}
+    uninitialized = [node for node in nodes if node.state is NodeState.NOT_INITIALISED]
+    on_ipv4 = {node.address for node in uninitialized if ":" not in node.ip}
+    on_ipv6 = {node.address for node in uninitialized} - on_ipv4
+    unique: dict[tuple[object, ...], NodeStatus] = {}
     for node in nodes:
-        if node.address not in (on_ipv4 if ":" in node.ip else on_ipv6):
-            by_place.setdefault((_place_of(node), node in new), node)
-    counted = by_place.values()
-    return tuple(node for node in counted if node in new), tuple(node for node in counted if node not in new)
+        on_other_family = on_ipv4 if ":" in node.ip else on_ipv6
+        if node.address not in on_other_family:
+            unique.setdefault((_place_of(node), node in uninitialized), node)
+    new_nodes = tuple(node for node in unique.values() if node in uninitialized)
+    absent = tuple(node for node in unique.values() if node not in uninitialized)
+    return new_nodes, absent
 
 
 def _place_of(node: NodeStatus) -> tuple[object, ...]:
-    """The same value for all spellings of a node's address.
+    """Return a key that is equal for all spellings of a node's address.
 
-    Two names of one IP address stay apart, since a proxy may serve several nodes by name.
+    Two host names of one IP address get different keys, since a proxy may serve several nodes by name.
     """
     host, port, path = parse_address(node.address).place
-    return (node.ip if node.ip and host == "localhost" else host), node.ip, port, path
+    if node.ip and host == "localhost":
+        host = node.ip
+    return host, node.ip, port, path
 
 
 def without_aliases(proposal: InitProposal, answers: Sequence[NodeStatus]) -> InitProposal:
-    """The proposal without further addresses of the first node. `answers` are those of its new nodes.
+    """Return the proposal without the nodes that are only other addresses of the first node.
 
-    New servers all answer alike. Once the first one leads, no other one can answer as that leader.
+    `statuses` are the current statuses of `proposal.new_nodes`. Uninitialised servers are indistinguishable,
+    but once the first one leads, only its aliases respond as the leader of that cluster.
     """
     first, *others = proposal.new_nodes
     leader, *responses = answers
@@ -214,25 +226,25 @@ def without_aliases(proposal: InitProposal, answers: Sequence[NodeStatus]) -> In
 
 
 def check_node(node: NodeStatus, inventory: Inventory, seal: Seal) -> None:
-    """Raise if the node's storage or seal cannot take the backup."""
+    """Raise if the node's storage or seal type is incompatible with the backup."""
     doing = f"restore into {node.name}"
     if node.storage_type not in ("", "raft"):
         hint = f'{UNCHANGED}; give the server a storage "raft" stanza, and start it again'
         raise NoSnapshotsError(doing, f"its storage is {node.storage_type}, and not Raft", hint=hint)
     if node.seal_type != seal.type:
         why = f"the backup's seal is {inventory.seal_in_words}, the server's is {node.seal_type or 'unknown'}"
-        cure = (
+        remedy = (
             f'give every server the seal "{seal.type}" stanza of the backup\'s cluster, with the same key'
             if seal.automatic
             else "remove the seal stanza from the configuration of every server"
         )
-        raise OtherSealError(doing, why, hint=f"{UNCHANGED}; {cure}, and start them again")
+        raise OtherSealError(doing, why, hint=f"{UNCHANGED}; {remedy}, and start them again")
 
 
 def describe_risks(contents: Contents, seal: Seal, absent: Sequence[NodeStatus]) -> tuple[str, ...]:
-    """The warnings about what cannot be checked before the restore."""
+    """Return warnings about what cannot be checked before the restore."""
     members = contents.meta.servers
-    named = ", ".join(server.address for server in members)
+    names = ", ".join(server.address for server in members)
     warnings = [
         f"no server responds at {node.name} ({node.description}): it is skipped, although an initialised"
         " server may run there"
@@ -240,7 +252,7 @@ def describe_risks(contents: Contents, seal: Seal, absent: Sequence[NodeStatus])
     ]
     if members:
         warnings.append(
-            f"the backup's cluster had {count_in_words(len(members), 'node')} ({named}): an old server that"
+            f"the backup's cluster had {count_in_words(len(members), 'node')} ({names}): an old server that"
             " still runs must be out of reach of the new ones and of their clients"
         )
     if seal.automatic:

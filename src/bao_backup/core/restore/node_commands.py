@@ -18,63 +18,65 @@ from bao_backup.core.products import VAULT
 _POD_NAME = re.compile(r"[a-z0-9][a-z0-9-]*-\d+")
 _POD = re.compile(rf"({_POD_NAME.pattern})\.(?:[a-z0-9-]+-internal|[a-z0-9-]+\.[a-z0-9-]+\.svc(?:\..*)?)")
 _SERVICE = re.compile(r"\.([a-z0-9-]+)\.svc\b")
-#: Raft's leader backs off from a node that was gone, so that node does not count for the quorum at once.
+#: The Raft leader backs off from a node that was down, so it takes a while to count for the quorum.
 _REJOIN = "sleep 15"
 
 
 class Pod(NamedTuple):
-    """The pod of a server. An empty namespace is that of the user's context."""
+    """A server's pod. An empty namespace means that of the user's kubectl context."""
 
     name: str
     namespace: str = ""
 
     @property
     def kubectl(self) -> str:
-        """The start of a command in its namespace."""
-        return shlex.join(["kubectl", *(["-n", self.namespace] if self.namespace else [])])
+        """The `kubectl` command prefix that selects the pod's namespace."""
+        flags = ["-n", self.namespace] if self.namespace else []
+        return shlex.join(["kubectl", *flags])
 
 
 def namespace_in(text: str) -> str:
-    """The Kubernetes namespace of the first Service name in the text. Empty if there is none."""
+    """Return the Kubernetes namespace of the first Service name in `text`, or "" if there is none."""
     service = _SERVICE.search(text)
     return service[1] if service else ""
 
 
 def find_pod(address: str, *, node_id: str = "", namespace: str = "") -> Pod | None:
-    """The pod behind an API or Raft address. None if the server is not known to run in one.
+    """Return the pod behind an API or Raft address, or None if the server is not known to run in one.
 
     Args:
         address: a URL, or a host and port.
-        node_id: its Raft node id. A pod that is known by its IP address may have its name there.
-        namespace: where the servers run, unless the address says so. Empty if they may run on machines.
+        node_id: the server's Raft node id, which may be the pod's name if `address` is an IP address.
+        namespace: the servers' namespace, unless `address` names one. Empty if they may not run in pods.
     """
     host = host_of(address)
-    if pod := _POD.fullmatch(host):
-        return Pod(pod[1], namespace_in(host) or namespace)
+    if match := _POD.fullmatch(host):
+        return Pod(match[1], namespace_in(host) or namespace)
     return Pod(node_id, namespace) if namespace and _POD_NAME.fullmatch(node_id) else None
 
 
 def unseal_pod(pod: Pod, product: str) -> tuple[str, ...]:
-    """Wait until the server in the pod answers, ask for keys until it is unsealed, and wait for the pod."""
+    """Return commands that wait for the server, prompt for unseal keys, and wait until the pod is Ready."""
     program = _program(product)
     status = f"{pod.kubectl} exec {pod.name} -- {program} status"
-    # A sealed server is never Ready, and a running container does not listen yet: only the server can tell.
-    answers = f"for i in $(seq 150); do {status} 2>/dev/null | grep Sealed && break; sleep 2; done"
+    # Poll the server itself: a sealed server is never Ready, and a running container may not listen yet.
+    wait_for_server = f"for i in $(seq 150); do {status} 2>/dev/null | grep Sealed && break; sleep 2; done"
     unseal = f"{pod.kubectl} exec -ti {pod.name} -- {program} operator unseal"
-    return answers, _until_unsealed(status, unseal), _wait_for(pod, "condition=Ready")
+    return wait_for_server, _until_unsealed(status, unseal), _wait_for(pod, "condition=Ready")
 
 
 def restart_pod(pod: Pod, product: str, *, needs_keys: bool) -> tuple[str, ...]:
-    """Replace the pod, and wait until its server counts for the quorum again."""
-    unseals_itself = (_wait_for(pod, "create"), _wait_for(pod, "condition=Ready"))
-    start = unseal_pod(pod, product) if needs_keys else unseals_itself
+    """Return commands that replace the pod, and wait until its server counts for the quorum again."""
+    wait_for_auto_unseal = (_wait_for(pod, "create"), _wait_for(pod, "condition=Ready"))
+    start = unseal_pod(pod, product) if needs_keys else wait_for_auto_unseal
     return f"{pod.kubectl} delete pod {pod.name}", *start, _REJOIN
 
 
 def restart_unsealed_pods(pod: Pod, product: str) -> str:
-    """Replace each unsealed pod of this pod's StatefulSet, without waiting for a quorum in between.
+    """Return a command that replaces every unsealed pod in the StatefulSet of `pod`.
 
-    A pod that has joined and is still sealed has its Raft TLS key only in memory, so it must keep running.
+    It does not wait for a quorum between pods. A pod that has joined but is still sealed has its Raft TLS key
+    only in memory, so it must keep running.
     """
     siblings = shlex.quote(f"pod/{pod.name.rpartition('-')[0]}-[0-9]*")
     is_unsealed = f"{pod.kubectl} exec $pod -- {_program(product)} status >/dev/null 2>&1"
@@ -83,25 +85,29 @@ def restart_unsealed_pods(pod: Pod, product: str) -> str:
 
 
 def restart_service(address: str, product: str, *, needs_keys: bool) -> tuple[str, ...]:
-    """The same on the server's machine. Without its API `address`, the shell's own is used."""
-    program, where = _program(product), f" -address={shlex.quote(address)}" if address else ""
-    status = f"{program} status{where}"
-    unseal = [_until_unsealed(status, f"{program} operator unseal{where}")] if needs_keys else []
+    """Return commands that restart the server's systemd service, and unseal it if `needs_keys`.
+
+    If the API `address` is empty, the commands use the address from the shell's environment.
+    """
+    program = _program(product)
+    address_flag = f" -address={shlex.quote(address)}" if address else ""
+    status = f"{program} status{address_flag}"
+    unseal = [_until_unsealed(status, f"{program} operator unseal{address_flag}")] if needs_keys else []
     return f"systemctl restart {'vault' if product == VAULT else 'openbao'}", *unseal, _REJOIN, status
 
 
 def with_commands(step: str, commands: Iterable[str]) -> str:
-    """A step for people, and below it each of its commands on an indented line."""
+    """Format an instruction, followed by each of its commands on an indented line."""
     return "\n    ".join(map(one_line, (f"{step}:", *commands)))
 
 
 def authority_of(address: str) -> str:
-    """The host and port of an address, with or without a scheme."""
+    """Return the "host:port" part of an address, which may have a scheme."""
     return address.rpartition("://")[2].partition("/")[0]
 
 
 def host_of(address: str) -> str:
-    """The host of an address, or all of it if it cannot be parsed."""
+    """Return the host of an address, or the whole address if it cannot be parsed."""
     try:
         return urlsplit(f"//{authority_of(address)}").hostname or address
     except ValueError:

@@ -1,8 +1,7 @@
-"""The preconditions of a restore: the rights of the login, the safety backup, and the nodes.
+"""The preconditions of a restore: token capabilities, safety backup, node health and routing.
 
-Decides whether a snapshot that is sent to an address is certain to reach the leader.
-
-An OpenBao standby accepts a snapshot, fails to apply it, and seals itself.
+Routing matters because the snapshot must reach the leader: an OpenBao standby accepts a snapshot, fails to
+apply it, and seals itself.
 """
 
 from __future__ import annotations
@@ -25,27 +24,27 @@ FORCE_PATH = "sys/storage/raft/snapshot-force"
 #: Wraps a value in a response-wrapping token, which the server keeps in its data.
 MARKER_PATH = "sys/wrapping/wrap"
 NO_SAFETY_BACKUP = "there is no safety backup, so this restore cannot be undone"
-#: Path -> the rights of the login. None if it may not ask for them.
+#: Path -> the token's capabilities. None if the token cannot look them up.
 Capabilities = Mapping[str, frozenset[str]] | None
 
 
-# --- the rights of the login ----------------------------------------------------------------------
+# --- the token's capabilities ----------------------------------------------------------------------
 
 
 def restore_path(*, force: bool) -> str:
-    """The path that the snapshot is sent to."""
+    """Return the API path that receives the snapshot."""
     return FORCE_PATH if force else SNAPSHOT_PATH
 
 
 def may(capabilities: Capabilities, path: str, capability: str) -> bool | None:
-    """Whether the login has this capability at the path. None if it may not ask for its rights."""
+    """Whether the token has `capability` on `path`, or None if its capabilities are unknown."""
     if capabilities is None:
         return None
     return bool(capabilities.get(path, frozenset()) & {capability, "root"})
 
 
 def check_may_restore(capabilities: Capabilities, leader: Leader, *, force: bool) -> tuple[str, ...]:
-    """Check the right to restore. Returns warnings. Raises RestoreDeniedError if it is missing."""
+    """Raise RestoreDeniedError if the token may not restore. Return a warning if that is unknown."""
     path = restore_path(force=force)
     if capabilities is None:
         return (
@@ -68,7 +67,7 @@ class Safety(StrEnum):
 
 
 class SafetyDecision(NamedTuple):
-    """The decision, with warnings for people."""
+    """Whether to take a safety backup, with warnings for the user."""
 
     safety: Safety
     warnings: tuple[str, ...] = ()
@@ -77,12 +76,15 @@ class SafetyDecision(NamedTuple):
 def decide_safety(
     capabilities: Capabilities, nodes: Sequence[Node], leader: Leader, *, wanted: bool
 ) -> SafetyDecision:
-    """Decide on the safety backup. Raises SafetyBackupError if the login may not read snapshots."""
+    """Decide whether to take a safety backup.
+
+    Raises SafetyBackupError if one is needed, but the token may not read snapshots.
+    """
     if not wanted:
         return SafetyDecision(Safety.NONE, (NO_SAFETY_BACKUP,))
     if not any(node.state is NodeState.ACTIVE for node in nodes):
-        said = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node responds"
-        return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {said}",))
+        states = ", ".join(f"{node.address} is {node.state.value}" for node in nodes) or "no node responds"
+        return SafetyDecision(Safety.NONE, (f"the old data cannot be backed up first: {states}",))
     if capabilities is not None and not capabilities.get(SNAPSHOT_PATH, frozenset()) & {"read", "root"}:
         raise SafetyBackupError(
             f"take a safety backup of {leader.address}",
@@ -93,11 +95,11 @@ def decide_safety(
     return SafetyDecision(Safety.TAKE)
 
 
-# --- the nodes before --------------------------------------------------------------------------
+# --- nodes and routing --------------------------------------------------------------------------
 
 
 def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
-    """A warning for each unavailable node."""
+    """Return a warning for each node that is neither active nor a standby."""
     return tuple(
         f"{node.address} is unavailable ({node.description or node.state.value}): it gets the restored data"
         " only when it is an unsealed member again"
@@ -107,7 +109,7 @@ def absent_nodes(nodes: Sequence[Node]) -> tuple[str, ...]:
 
 
 def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
-    """The same error, with a better hint if the nodes are uninitialised."""
+    """Return `error`, with a hint to use --init if the nodes are uninitialised."""
     states = {node.state for node in nodes} - {NodeState.UNREACHABLE}
     if not are_uninitialized(states):
         return error
@@ -118,25 +120,28 @@ def no_leader_error(nodes: Sequence[Node], error: LeaderError) -> LeaderError:
 
 
 def reaches_leader(route: Route, nodes: Sequence[Node], members: Sequence[str] | None) -> bool:
-    """Whether every request to an address, at which the leader has answered, can be kept with the leader.
+    """Whether every request to an address at which the leader responded can be pinned to the leader.
 
     Args:
-        route: what the address is.
-        nodes: the answers of all configured addresses.
-        members: of the Raft cluster. None if the login may not ask for them.
+        route: how requests to the address are routed.
+        nodes: the health of all configured addresses.
+        members: the Raft members. None if the token may not list them.
     """
     if route.balancing is Balancing.PER_REQUEST:
         return False
     if not route.proxy or route.advertised:
         return True
-    # An HTTP proxy may choose by method or path, or fall back to another node. That does no harm if there is
-    # no other node, and is not its job if each other node has an address of its own.
-    others = sum(node.state is not NodeState.ACTIVE for node in nodes)
-    return members is not None and others >= len(members) - 1
+    # An HTTP proxy may route by method or path, or fall back to another node. That is harmless if there is no
+    # other node, and not expected if every other node has an address of its own.
+    other_node_count = sum(node.state is not NodeState.ACTIVE for node in nodes)
+    return members is not None and other_node_count >= len(members) - 1
 
 
 def uncertain_node_error(leader: Leader, route: Route, *, followed: str = "") -> UncertainNodeError:
-    """The refusal of a restore. `followed`: why the leader's own address did not help."""
+    """Build the error for an address through which the snapshot could reach a standby.
+
+    `follow_failure` says why the leader's advertised address did not work, if it was tried.
+    """
     why = f"it is {route.describe()}, so the snapshot could reach a standby, which would seal itself"
     doing = f"restore through {leader.address}"
     if followed:

@@ -1,4 +1,4 @@
-"""The proposal that a person confirms before a restore, and the result of a completed restore."""
+"""The proposal that the user confirms before a restore, and the result of a completed restore."""
 
 from __future__ import annotations
 
@@ -29,14 +29,14 @@ class Proposal(Value, frozen=True, kw_only=True):
     seal: Seal
     #: The object: its key and size, and its ETag if the store has one.
     stored: Stored
-    #: Its location for people: "s3://bucket/key".
+    #: The object's location, for display: "s3://bucket/key".
     location: str
     contents: Contents
     receipt: Receipt | None = None
     #: Whether the backup is an age file.
     encrypted: bool = False
     force: bool = False
-    #: The addresses of all Raft members of the server. None if the login may not ask for them.
+    #: The addresses of all Raft members of the server. None if the token may not list them.
     members: tuple[str, ...] | None = None
     #: The key generation of the server's data. Empty if it is unknown.
     server_keys: str = ""
@@ -46,12 +46,12 @@ class Proposal(Value, frozen=True, kw_only=True):
     safety: str = ""
     #: The standbys that will need a restart. None if there are none, or if every server will need one.
     stale_standbys: StaleStandbys | None = None
-    #: What a person should know before the confirmation.
+    #: Warnings to show before the user confirms.
     warnings: tuple[str, ...] = ()
 
     @property
     def other_keys(self) -> bool:
-        """Whether the server will need other unseal keys than today's, as far as known."""
+        """Whether the server is known to need different unseal keys after the restore."""
         inventory = self.contents.inventory
         if not self.force or (inventory.seal is not None and inventory.seal.automatic):
             return False
@@ -70,7 +70,7 @@ class Proposal(Value, frozen=True, kw_only=True):
 
     @property
     def will_be_refused(self) -> bool:
-        """Whether the server is certain to refuse the backup for its keys."""
+        """Whether the server is certain to reject the backup because it was sealed with other keys."""
         if self.force or self._same_keys:
             return False
         inventory = self.contents.inventory
@@ -80,12 +80,14 @@ class Proposal(Value, frozen=True, kw_only=True):
 
     @property
     def nodes_in_words(self) -> str:
-        """The number of overwritten nodes: all members, not only those with a given address."""
-        asked = len(self.nodes)
+        """The number of overwritten nodes as text. Counts all Raft members, even without a given address."""
+        configured = len(self.nodes)
         if self.members is None:
-            return f"{count_in_words(asked, 'node')} given, cluster size unknown"
-        known = len(self.members)
-        return count_in_words(known, "node") + (f", of which {asked} given" if asked < known else "")
+            return f"{count_in_words(configured, 'node')} given, cluster size unknown"
+        text = count_in_words(len(self.members), "node")
+        if configured < len(self.members):
+            text += f", of which {configured} given"
+        return text
 
     @property
     def path(self) -> str:
@@ -99,7 +101,10 @@ class Proposal(Value, frozen=True, kw_only=True):
 
     @property
     def keys_in_words(self) -> str:
-        """Name the keys that open the server afterwards. Without force, it refuses a backup of others."""
+        """A message that says which keys unseal the server afterwards.
+
+        Without force, the server rejects a backup that was sealed with other keys.
+        """
         if self._same_keys and not self.seal.automatic:
             return "unchanged: the current keys will still unseal the server"
         if self._same_keys:
@@ -111,16 +116,16 @@ class Proposal(Value, frozen=True, kw_only=True):
         if inventory.seal is None:
             return "the server will need the backup's keys; the backup does not say which seal it uses"
         if inventory.seal.automatic:
-            same_kind = inventory.seal.type == self.seal.type
-            today = _UNKNOWN_SEAL_KEY if same_kind else ", NOT the current one"
-            return f"the server will need the backup's seal ({inventory.seal_in_words}){today}; {_RECOVERY}"
-        of_backup = "the server will need the unseal keys from the time of the backup"
+            same_type = inventory.seal.type == self.seal.type
+            caveat = _UNKNOWN_SEAL_KEY if same_type else ", NOT the current one"
+            return f"the server will need the backup's seal ({inventory.seal_in_words}){caveat}; {_RECOVERY}"
+        message = "the server will need the unseal keys from the time of the backup"
         if unseal_keys_differ(inventory, self.seal, self.receipt, self.leader):
-            return f"{of_backup}, NOT the current {'seal' if self.seal.automatic else 'ones'}"
-        return f"{of_backup}; they may differ from the current ones"
+            return f"{message}, NOT the current {'seal' if self.seal.automatic else 'ones'}"
+        return f"{message}; they may differ from the current ones"
 
     def _keys_without_force(self) -> str:
-        """What is known of keys that are not known to be today's. The server checks them itself."""
+        """Say whether the server will reject a backup whose keys may differ from the current ones."""
         inventory = self.contents.inventory
         if inventory.seal is not None and inventory.seal.type != self.seal.type:
             return f"the backup needs its own seal ({inventory.seal_in_words}): the server will refuse it"
@@ -137,17 +142,18 @@ class Proposal(Value, frozen=True, kw_only=True):
 
     def lines(self) -> tuple[str, ...]:
         """Describe the restore for a log, one fact per line, warnings last."""
-        target = self.leader
-        names = f" ({target.cluster_name})" if target.cluster_name else ""
+        leader = self.leader
+        cluster_name = f" ({leader.cluster_name})" if leader.cluster_name else ""
         taken = self.receipt.taken if self.receipt else None
-        since = f", taken {time_in_words(taken)}" if taken else ""
-        size, index = size_in_words(self.contents.size), self.contents.meta.index
+        taken_note = f", taken {time_in_words(taken)}" if taken else ""
+        size = size_in_words(self.contents.size)
+        index = self.contents.meta.index
         safety = f"it is backed up first, to {self.safety}" if self.safety else "it is NOT backed up first"
-        there = f"{target.address} leads {self.nodes_in_words}, version {target.version or 'unknown'}"
-        what = f"{size}, Raft index {index}, version {self.version or 'unknown'}, verified"
+        server = f"{leader.address} leads {self.nodes_in_words}, version {leader.version or 'unknown'}"
+        details = f"{size}, Raft index {index}, version {self.version or 'unknown'}, verified"
         return (
-            f"overwrites: {self.namespace}/{self.name}{names}, all of its data: {there}",
-            f"with:       {self.location}{since}, {what}",
+            f"overwrites: {self.namespace}/{self.name}{cluster_name}, all of its data: {server}",
+            f"with:       {self.location}{taken_note}, {details}",
             f"before:     {safety}",
             f"keys:       {self.keys_in_words}",
             f"sent to:    {self.path}",
@@ -156,22 +162,27 @@ class Proposal(Value, frozen=True, kw_only=True):
 
 
 def seal_afterwards(proposal: Proposal) -> Seal:
-    """The seal that opens the server after the restore."""
-    return (proposal.contents.inventory.seal if proposal.force else None) or proposal.seal
+    """Return the seal that opens the server after the restore."""
+    if proposal.force:
+        return proposal.contents.inventory.seal or proposal.seal
+    return proposal.seal
 
 
 def unseal_with(proposal: Proposal) -> str:
-    """The keys that people must enter when a node starts after the restore. Empty: it unseals itself."""
+    """Name the keys that unseal a node after the restore. Returns "" for an automatic seal."""
     if seal_afterwards(proposal).automatic:
         return ""
     return "the unseal keys from the time of the backup" if proposal.seals else "the current unseal keys"
 
 
 def ends_sealed(proposal: Proposal) -> bool:
-    """Whether every server needs a restart: for another kind of seal, or another cluster's unseal keys."""
+    """Whether the restore leaves every server in need of a restart.
+
+    This is the case if the backup has another seal type, or another cluster's unseal keys.
+    """
     seal = seal_afterwards(proposal)
-    foreign = proposal.seals and not seal.automatic and is_foreign(proposal.receipt, proposal.leader)
-    return foreign or seal.type != proposal.seal.type
+    foreign_keys = proposal.seals and not seal.automatic and is_foreign(proposal.receipt, proposal.leader)
+    return foreign_keys or seal.type != proposal.seal.type
 
 
 class CompletedRestore(Value, frozen=True, kw_only=True):
@@ -182,10 +193,10 @@ class CompletedRestore(Value, frozen=True, kw_only=True):
     key: str
     size: int
     sha256: str
-    #: Of the snapshot.
+    #: The snapshot's Raft index and term.
     raft_index: int
     raft_term: int
-    #: The present leader.
+    #: The leader after the restore.
     leader: Leader
     started: Moment
     finished: Moment
@@ -193,8 +204,8 @@ class CompletedRestore(Value, frozen=True, kw_only=True):
     evidence: str = ""
     #: The key of the safety backup. Empty without one.
     safety_key: str = ""
-    #: The next steps for a person. The commands of a step follow it, each on a line of its own.
+    #: The remaining manual steps. The commands of a step follow it, each on a line of its own.
     next_steps: tuple[str, ...] = ()
     warnings: tuple[str, ...] = ()
-    #: The standbys that answer with old policies and mounts until they are restarted.
+    #: The standbys that serve old policies and mounts until they are restarted.
     stale_standbys: StaleStandbys | None = None

@@ -1,7 +1,8 @@
-"""Puts the messages of a restore into the user's terms: the fields of an OpenBaoRestore, or options.
+"""Translates restore messages between command-line options and the fields of an OpenBaoRestore.
 
-Errors arise in layers that do not know who asked, and `restore --kubernetes` gets a Job's message as text.
-So the wording is changed where a message leaves for a document, and changed back for the command.
+The layers that raise errors do not know how the restore was requested, and `restore --kubernetes` receives a
+Job's message as text. So options become fields when a message is written to a document, and the command
+translates them back.
 """
 
 from __future__ import annotations
@@ -21,7 +22,7 @@ _VALUES = {
     "--identity-secret": "spec.identitySecretRef",
     "--deadline": "spec.activeDeadlineSeconds",
 }
-#: Its flags, and what they set.
+#: The flags of `restore`, and the field values that they set.
 _FLAGS = {
     "--latest": "spec.source.latest: true",
     "--init": "spec.initialize: true",
@@ -32,7 +33,7 @@ _FLAGS = {
 FIELDS = _VALUES | _FLAGS
 _OPTIONS = {field: option for option, field in FIELDS.items()}
 
-#: What hints say for both kinds of users, and the part of it for a document. Each is a regular expression.
+#: Regular expression -> replacement. Trims hints that cover both interfaces to the part about documents.
 _FOR_DOCUMENTS = {
     r"\w+: (?:true|false) \((--[a-z-]+)\)": r"\1",
     r" \(spec\.activeDeadlineSeconds of an OpenBaoRestore\)": "",
@@ -50,17 +51,18 @@ _COMMAND = re.compile(r"\b(?:bao-backup|kubectl|helm|bao|vault) [a-z-]")
 
 
 def as_fields(message: str) -> str:
-    """The message for somebody who applied an OpenBaoRestore. Commands in it stay as they are."""
+    """Replace the options in `message` with OpenBaoRestore fields, except inside suggested commands."""
     message = substitute(without_options(message), _FOR_DOCUMENTS)
     return "; ".join(map(_clause_as_fields, message.split("; ")))
 
 
 def _clause_as_fields(clause: str) -> str:
+    """Replace options with fields, up to the first suggested command in `clause`."""
     command = _COMMAND.search(clause)
     end = command.start() if command else len(clause)
     return _OPTION.sub(lambda option: FIELDS.get(option[0], option[0]), clause[:end]) + clause[end:]
 
 
 def as_options(message: str) -> str:
-    """The message for somebody who ran the command. Fields that no option sets stay as they are."""
+    """Replace the OpenBaoRestore fields in `message` with options. Fields without an option are kept."""
     return _FIELD.sub(lambda field: _OPTIONS[field[0]], message)

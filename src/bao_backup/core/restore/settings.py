@@ -1,7 +1,7 @@
-"""The settings of one restore. They travel to the executor as one JSON document in `RESTORE_CONFIG`.
+"""The settings of one restore, passed to the executor as one JSON document in `RESTORE_CONFIG`.
 
-`CLUSTER_NAMESPACE`, `CLUSTER_NAME` and `RESTORE_KEY` are also set, for people who read the Job.
-No secret is in any of them: only paths of the files that hold it.
+`CLUSTER_NAMESPACE`, `CLUSTER_NAME` and `RESTORE_KEY` are also set, for users who inspect the Job. None of
+these variables contains a secret, only paths to files that do.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from bao_backup.core.values import Moment, Value
 from bao_backup.core.wire_format import decode_settings, encode_settings
 
 VARIABLE = "RESTORE_CONFIG"
-#: Four hours, as `spec.activeDeadlineSeconds`; the run's own deadline is a minute before.
+#: In seconds: one minute less than the four hours of `spec.activeDeadlineSeconds`.
 DEFAULT_DEADLINE = 4 * 3600 - 60
 
 
@@ -43,24 +43,27 @@ class OtherSource(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
 
     @property
     def is_mounted_in_job(self) -> bool:
-        """Whether a Job reads it. A dead volume blocks the pod, and only a fallback is worth that risk."""
+        """Whether a restore Job gets access to this target.
+
+        A volume that cannot be mounted blocks the pod, so only a fallback's volume is worth that risk.
+        """
         return self.fallback or self.location.target.provider.facts.remote
 
 
 def fallbacks_among(sources: Iterable[OtherSource]) -> tuple[BackupLocation, ...]:
-    """The locations of the fallback targets."""
+    """Return the locations of the fallback targets in `sources`."""
     return tuple(source.location for source in sources if source.fallback)
 
 
 class OwnBackups(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Where the overwritten cluster's next backup will go, and how its run judges it."""
+    """Where the overwritten cluster's next backup will be stored, and how it will be checked."""
 
     location: BackupLocation
     #: `inventoryDropPercent`
     drop_percent: int = DEFAULT_DROP_PERCENT
-    #: The file with the key that signs statements. Empty: they are not signed.
+    #: The file with the key that signs attestations. Empty: they are not signed.
     signing_key: str = ""
-    #: Where it goes while `location` is down. Each of them compares a backup with its own predecessor.
+    #: The locations used while `location` is down. In each, a backup is compared with its predecessor there.
     fallbacks: tuple[BackupLocation, ...] = ()
 
 
@@ -80,13 +83,13 @@ class BackupChoice(Value, frozen=True, kw_only=True, forbid_unknown_fields=True)
 
 
 class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """Everything that a restore needs to know, and no secret."""
+    """All settings of a restore. Contains no secrets."""
 
     #: The cluster that is overwritten, and the uid of its document.
     namespace: str
     name: str
     uid: str = ""
-    #: The document's name; empty when a person restores by command.
+    #: The OpenBaoRestore's name. Empty for a restore by command.
     restore: str = ""
     #: When the document was accepted. None for a restore by command. The name of the safety backup contains
     #: it, so that a second start of the same run (Kubernetes may start a pod twice) finds the existing one.
@@ -123,18 +126,23 @@ class RestoreSettings(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
     @property
     def own_backups(self) -> OwnBackups | None:
-        """The cluster's own folder: the document's, that of the safety backup, or that of the source."""
-        place = self.safety or self.source
-        if self.own or place is None or place.prefix.split("/")[-2:] != [self.namespace, self.name]:
+        """The overwritten cluster's own backup folder, or None if it is unknown.
+
+        Uses `own` if set. Otherwise uses the location of the safety backup or of the source, provided that
+        its prefix names this cluster.
+        """
+        location = self.safety or self.source
+        if self.own or location is None or location.prefix.split("/")[-2:] != [self.namespace, self.name]:
             return self.own
-        # The other sources are those of the backup's cluster, which may be another one.
-        same = self.source and (self.source.target, self.source.prefix) == (place.target, place.prefix)
-        fallbacks = fallbacks_among(self.other_sources) if same else ()
-        return OwnBackups(location=place, signing_key=self.signing_key, fallbacks=fallbacks)
+        # `other_sources` belong to the backup's cluster, which need not be the overwritten one.
+        fallbacks: tuple[BackupLocation, ...] = ()
+        if self.source and (self.source.target, self.source.prefix) == (location.target, location.prefix):
+            fallbacks = fallbacks_among(self.other_sources)
+        return OwnBackups(location=location, signing_key=self.signing_key, fallbacks=fallbacks)
 
 
 def to_environment(settings: RestoreSettings) -> dict[str, str]:
-    """The variables that make an executor restore by these settings."""
+    """Encode the settings as environment variables for an executor."""
     return {
         "CLUSTER_NAMESPACE": settings.namespace,
         "CLUSTER_NAME": settings.name,
@@ -144,12 +152,12 @@ def to_environment(settings: RestoreSettings) -> dict[str, str]:
 
 
 def from_environment(environment: Mapping[str, str]) -> RestoreSettings:
-    """Read the settings of one restore.
+    """Decode the settings of a restore from environment variables.
 
-    Raises ConfigurationError when they are missing or wrong.
+    Raises ConfigurationError if they are missing or invalid.
     """
-    doing, hint = "read the environment", "set it, or use --config FILE"
     text = environment.get(VARIABLE, "").strip()
     if not text:
-        raise ConfigurationError(doing, f"{VARIABLE} is not set", hint=hint)
+        hint = "set it, or use --config FILE"
+        raise ConfigurationError("read the environment", f"{VARIABLE} is not set", hint=hint)
     return decode_settings(VARIABLE, text, RestoreSettings)

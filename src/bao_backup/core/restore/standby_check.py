@@ -1,7 +1,7 @@
-"""Decides whether a standby is fresh, from its own answers and the leader's.
+"""Decides whether a standby serves fresh data, by comparing its responses with the leader's.
 
-A standby holds several things in memory, each by itself. So one equal answer proves nothing about another,
-and "fresh" needs all of them (docs/decisions/0031-standbys-after-a-restore.md).
+A standby has several independent in-memory caches. One matching response says nothing about the others, so it
+is "fresh" only if all match (docs/decisions/0031-standbys-after-a-restore.md).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from bao_backup.core.values import Value
 
 _POLICIES = "sys/policies/acl"
 _MOUNT_TABLES = {"sys/mounts": "", "sys/auth": "auth/"}
-#: Lists whose items are compared: of each namespace, and of the root namespace alone.
+#: List endpoints whose items are compared in every namespace. `_ROOT_*` apply to the root namespace only.
 _LISTS = (
     _POLICIES,
     "identity/entity/id",
@@ -32,7 +32,7 @@ _LISTS = (
 )
 _ROOT_LISTS = ("sys/quotas/rate-limit",)
 _ROOT_PATHS = ("sys/audit", "sys/config/cors")
-#: Engines that keep no record in memory, or only what `paths_to_compare` reads.
+#: Mount types that cache nothing in memory, or only what `paths_to_compare` covers.
 _COMPARED_TYPES = frozenset(
     {"approle", "cubbyhole", "generic", "identity", "kv", "system", "token", "transit", "userpass"}
 )
@@ -42,7 +42,7 @@ _MOUNT_KEY = re.compile(rb"(?:namespaces/[^/]+/)?(?:logical|auth)/([0-9a-f-]{36}
 
 
 class Freshness(StrEnum):
-    """Whether a node answers with the restored data."""
+    """Whether a node serves the restored data."""
 
     FRESH = "fresh"
     STALE = "stale"
@@ -55,84 +55,95 @@ class NodeCheck(Value, frozen=True, kw_only=True):
     node: Standby
     state: Freshness
     why: str
-    #: Whether it does not receive the leader's writes.
+    #: Whether the node has stopped receiving the leader's writes.
     behind: bool = False
 
     def describe(self) -> str:
-        """One line for people."""
+        """Format the node, its verdict and the reason on one line."""
         return one_line(f"{self.node.describe()}: {self.state}: {self.why}")
 
 
 class Undone(NamedTuple):
-    """What a restore changed, by the keys of the records."""
+    """What a restore changed, derived from the keys of the records that differ."""
 
-    #: Names. A standby may still hold a policy that no list shows any more.
+    #: The names of changed policies. A standby may still cache a policy that is no longer listed.
     policies: frozenset[str]
-    #: The uuids of mounts.
+    #: The uuids of mounts with changed records.
     mounts: frozenset[str]
     #: Whether it replaced the cluster's identity: the backup is from another cluster.
     identity: bool = False
 
 
 def find_undone(before: Iterable[Record], backup: Iterable[Record]) -> Undone:
-    """Compare the records from before a restore with the backup's. Both are sorted by key."""
-    policies, mounts, identity = set(), set(), False
+    """Find what a restore changed, by comparing the records from before it with the backup's.
+
+    Both inputs must be sorted by key.
+    """
+    policies: set[str] = set()
+    mounts: set[str] = set()
+    identity_changed = False
     for key, group in groupby(merge(before, backup), key=lambda record: record.key):
-        first, *other = group
-        if other == [first]:
+        first, *rest = group
+        if rest == [first]:  # identical on both sides
             continue
         if policy := _POLICY_KEY.fullmatch(key):
             policies.add(policy[1].decode(errors="replace"))
         elif mount := _MOUNT_KEY.match(key):
             mounts.add(mount[1].decode())
         elif key == _CLUSTER_KEY:
-            identity = True
-    return Undone(frozenset(policies), frozenset(mounts), identity)
+            identity_changed = True
+    return Undone(frozenset(policies), frozenset(mounts), identity_changed)
 
 
 def paths_to_compare(
     ask_leader: Callable[[str], OwnAnswer], undone: Undone, uncompared: list[str], namespace: str = ""
 ) -> Iterator[str]:
-    """The API paths of what a standby holds in memory, in a namespace and those below it.
+    """Yield the API paths that expose a standby's caches, in `namespace` and its descendants.
 
-    Adds the mounts that the restore changed, and whose caches no path shows, to `uncompared`.
+    Appends to `uncompared` the mounts that the restore changed, but whose caches no path exposes.
     """
-
-    def listed(path: str) -> list[str]:
-        keys = ask_leader(f"{path}?list=true").data.get("keys")
-        return [quote(str(key)) for key in keys] if isinstance(keys, list) else []
-
     yield from (f"{namespace}{_POLICIES}/{quote(name)}" for name in sorted(undone.policies))
-    lists = [namespace + path for path in (*_LISTS, *(() if namespace else _ROOT_LISTS))]
+    list_paths = [namespace + path for path in _LISTS]
+    if not namespace:
+        list_paths.extend(_ROOT_LISTS)
     for table, prefix in _MOUNT_TABLES.items():
         yield namespace + table
         for name, mount in ask_leader(namespace + table).data.items():
             if not isinstance(mount, Mapping):
                 continue
-            path, kind = f"{namespace}{prefix}{quote(name)}", str(mount.get("type")).removeprefix("ns_")
-            if kind == "transit":
-                lists.append(f"{path}keys")
-            elif kind == "kv" and (mount.get("options") or {}).get("version") == "2":
-                yield f"{path}config"
-            elif kind not in _COMPARED_TYPES and mount.get("uuid") in undone.mounts:
-                uncompared.append(path)
-    yield from () if namespace else _ROOT_PATHS
-    for path in lists:
+            mount_path = f"{namespace}{prefix}{quote(name)}"
+            mount_type = str(mount.get("type")).removeprefix("ns_")
+            if mount_type == "transit":
+                list_paths.append(f"{mount_path}keys")
+            elif mount_type == "kv" and (mount.get("options") or {}).get("version") == "2":
+                yield f"{mount_path}config"
+            elif mount_type not in _COMPARED_TYPES and mount.get("uuid") in undone.mounts:
+                uncompared.append(mount_path)
+    if not namespace:
+        yield from _ROOT_PATHS
+    for path in list_paths:
         yield f"{path}?list=true"
-        yield from (f"{path}/{key}" for key in listed(path))
+        yield from (f"{path}/{key}" for key in _list_keys(ask_leader, path))
     yield f"{namespace}sys/namespaces?list=true"
-    for child in listed(f"{namespace}sys/namespaces"):
+    for child in _list_keys(ask_leader, f"{namespace}sys/namespaces"):
         yield from paths_to_compare(ask_leader, undone, uncompared, f"{namespace}{child.rstrip('/')}/")
 
 
+def _list_keys(read_leader: Callable[[str], OwnAnswer], path: str) -> list[str]:
+    """List `path` on the leader, and return its keys, URL-quoted."""
+    keys = read_leader(f"{path}?list=true").data.get("keys")
+    return [quote(str(key)) for key in keys] if isinstance(keys, list) else []
+
+
 def same_answer(one: OwnAnswer, other: OwnAnswer) -> bool:
-    """Whether two nodes say the same. Lists are in no fixed order."""
+    """Whether two nodes' responses have the same status and data, ignoring the order of lists."""
     return one.status == other.status and _canonical(one.data) == _canonical(other.data)
 
 
 def _canonical(value: object) -> object:
+    """Normalise a JSON value for comparison: sort keys and lists, drop empty and node-specific fields."""
     if isinstance(value, Mapping):
         # `running_*` describes a node's own plugin process.
-        kept = sorted(key for key in value if value[key] and not key.startswith("running_"))
-        return [(key, _canonical(value[key])) for key in kept]
+        keys = sorted(key for key in value if value[key] and not key.startswith("running_"))
+        return [(key, _canonical(value[key])) for key in keys]
     return sorted(map(_canonical, value), key=repr) if isinstance(value, list) else value

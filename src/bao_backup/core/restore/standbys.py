@@ -1,6 +1,6 @@
-"""The nodes that need a restart after a restore, and the advice for it.
+"""Finds the nodes that need a restart after a restore, and formats the instructions.
 
-From 2.5 on, an OpenBao standby answers reads itself. A snapshot replaces its storage, but not the policies,
+From 2.5 on, an OpenBao standby serves reads itself. A snapshot replaces its storage, but not the policies,
 mounts and identities in its memory. After another cluster's snapshot, every running node of both products
 may also keep its Raft TLS key (docs/decisions/0031-standbys-after-a-restore.md).
 """
@@ -30,7 +30,7 @@ _OLD_KEY = (
     "after another cluster's backup the running nodes may keep their former Raft TLS key, which cuts them off"
     " from every node that starts later"
 )
-#: For whoever cannot count the nodes.
+#: Hints for when the number of nodes is unknown.
 IF_ANY = (
     f"if this is OpenBao 2.5 or later and has standbys, restart them afterwards: until then they {_STALE}"
 )
@@ -38,33 +38,35 @@ IF_SEVERAL = (
     "if the cluster has several nodes, restart every node afterwards, one at a time and the leader last:"
     f" {_OLD_KEY}"
 )
-#: For a cluster of one node.
+#: The hint for a single-node cluster.
 BEFORE_OTHERS_JOIN = f"restart the server once before another node joins it: {_OLD_KEY}"
 
 
 def standbys_serve_reads(leader: Leader) -> bool:
-    """Whether the standbys of this product and version answer reads themselves, unless told not to."""
+    """Whether standbys of the leader's product and version serve reads themselves by default."""
     return leader.product == OPENBAO and version_order(leader.version.removeprefix("v"))[:2] >= _FIRST_VERSION
 
 
 def namespace_of_servers(addresses: Sequence[str], of_job: str) -> str:
-    """The Kubernetes namespace that an address names, else that of the restore's Job, if there is one."""
+    """Return the Kubernetes namespace named in `addresses`, falling back to that of the restore's Job."""
     return namespace_in(" ".join(addresses)) or of_job
 
 
 def headline(stale: StaleStandbys) -> str:
-    """The first thing to know after the restore."""
+    """Summarise, after the restore, which nodes to restart and why."""
     if stale.leader:
-        return f"restart {_every_node(stale, stale.leader)}: the data is restored, but {_why_all(stale)}"
+        nodes = _every_node(stale, stale.leader)
+        return f"restart {nodes}: the data is restored, but {_why_all(stale)}"
     return f"restart the standbys {stale.names}: the data is restored, but until then they {_STALE}"
 
 
 def forecast(stale: StaleStandbys) -> str:
-    """What to know before the restore."""
-    then = f"must then be unsealed with {stale.unseal_with}" if stale.unseal_with else "unseal themselves"
+    """Return the warning, shown before the restore, that nodes will need a restart."""
+    unseal = f"must then be unsealed with {stale.unseal_with}" if stale.unseal_with else "unseal themselves"
     if stale.leader:
-        return f"afterwards restart {_every_node(stale, stale.leader)}; they {then}; {_why_all(stale)}"
-    return f"afterwards the standbys {stale.names} need a restart, and {then}; until then they {_STALE}"
+        nodes = _every_node(stale, stale.leader)
+        return f"afterwards restart {nodes}; they {unseal}; {_why_all(stale)}"
+    return f"afterwards the standbys {stale.names} need a restart, and {unseal}; until then they {_STALE}"
 
 
 def _every_node(stale: StaleStandbys, leader: Standby) -> str:
@@ -76,44 +78,47 @@ def _why_all(stale: StaleStandbys) -> str:
 
 
 def restart_steps(stale: StaleStandbys) -> tuple[str, ...]:
-    """The order, and then a step for each node, with a line for each of its commands."""
+    """Return the restart instructions: an introduction, then one step with commands for each node."""
     if stale.leader:
-        order = (
+        introduction = (
             "do not restore again; restart one node at a time in this order, and do not stop halfway: the"
             " restarted nodes find no leader until they are the majority, and then elect one"
         )
     else:
-        order = (
+        introduction = (
             "do not restore again, and leave the leader running; to keep the quorum, restart one standby at a"
             " time in this order"
         )
     if stale.unseal_with:
-        order += f"; unseal each with {stale.unseal_with}"
+        introduction += f"; unseal each with {stale.unseal_with}"
     if sum(node.voter for node in stale.nodes) == 1 and stale.more == 0:
-        order += "; a cluster of only two voters pauses meanwhile"
+        introduction += "; a cluster of only two voters pauses meanwhile"
     steps = [_restart_of(node, stale) for node in stale.nodes]
     if stale.leader:
-        steps += [] if stale.more == 0 else ["restart each further standby in the same way"]
+        if stale.more != 0:
+            steps.append("restart each further standby in the same way")
         steps.append(_restart_of(stale.leader, stale))
-    return (order, *steps)
+    return (introduction, *steps)
 
 
 def restart_advice(stale: StaleStandbys) -> str:
-    """All of the advice in one text of several lines, for a condition."""
+    """Join the headline and all restart steps into one multi-line message, for a status condition."""
     return "\n".join((one_line(headline(stale)), *restart_steps(stale)))
 
 
 def _restart_of(node: Standby, stale: StaleStandbys) -> str:
-    # A node that was away loads its old data first, and gets the snapshot afterwards.
-    first = "" if node.available else "bring it back, let it catch up with the leader, then "
-    address, needs_keys = node.raft_address or node.address, bool(stale.unseal_with)
+    """Format the step that restarts one node, with commands for its pod or its machine."""
+    # A node that was down loads its old data first, and receives the snapshot afterwards.
+    preamble = "" if node.available else "bring it back, let it catch up with the leader, then "
+    address = node.raft_address or node.address
+    needs_keys = bool(stale.unseal_with)
     if pod := find_pod(address, node_id=node.name, namespace=stale.namespace):
         pod = pod._replace(namespace=namespace_in(f"{address} {node.address}") or pod.namespace)
         commands = restart_pod(pod, stale.product, needs_keys=needs_keys)
     else:
-        first += f"on {host_of(address) or 'its machine'} "
+        preamble += f"on {host_of(address) or 'its machine'} "
         commands = restart_service(node.address, stale.product, needs_keys=needs_keys)
-    return with_commands(f"{node.name}: {first}run", commands)
+    return with_commands(f"{node.name}: {preamble}run", commands)
 
 
 def find_standbys(
@@ -122,45 +127,56 @@ def find_standbys(
     """Match the Raft members that do not lead with the nodes at the given addresses.
 
     Args:
-        members: of the Raft configuration. Empty if they are unknown.
-        nodes: the answers of the given addresses.
-        leader: the leader's Raft address. Empty if it is unknown: then it may be among the standbys.
+        members: the members of the Raft configuration. Empty if they are unknown.
+        nodes: the health of the given addresses.
+        leader_address: the leader's Raft address. If empty, the leader may be among the returned standbys.
         advertised: Raft address -> API address of the nodes that the leader hears from. Empty if unknown.
 
     Returns the standbys, and the nodes that match none of them.
     """
-    spare = [node for node in nodes if node.state is not NodeState.ACTIVE]
-    found = []
+    unmatched = [node for node in nodes if node.state is not NodeState.ACTIVE]
+    standbys = []
     for member in members:
         if member.address == authority_of(leader):
             continue
-        host, own = host_of(member.address), advertised.get(member.address, "")
-        alone = sum(host_of(other.address) == host for other in members) == 1
-        same = [
+        host = host_of(member.address)
+        api_address = advertised.get(member.address, "")
+        host_is_unique = sum(host_of(other.address) == host for other in members) == 1
+        matches = [
             node
-            for node in spare
-            if (own and authority_of(node.address) == authority_of(own))
-            or (alone and (host == node.ip or f"{host_of(node.address)}.".startswith(f"{host}.")))
+            for node in unmatched
+            if (api_address and authority_of(node.address) == authority_of(api_address))
+            or (host_is_unique and _is_on_host(node, host))
         ]
-        spare = [node for node in spare if node not in same]
-        heard = bool(own) or not advertised
-        found.append(
+        unmatched = [node for node in unmatched if node not in matches]
+        presumed_up = bool(api_address) or not advertised
+        standbys.append(
             Standby(
                 name=member.id or member.address,
-                address=same[0].address if same else own,
-                ip=same[0].ip if same else "",
+                address=matches[0].address if matches else api_address,
+                ip=matches[0].ip if matches else "",
                 raft_address=member.address,
                 voter=member.suffrage == "Voter",
-                available=any(node.state is NodeState.STANDBY for node in same) if same else heard,
+                available=any(node.state is NodeState.STANDBY for node in matches)
+                if matches
+                else presumed_up,
             )
         )
-    return tuple(found), tuple(spare)
+    return tuple(standbys), tuple(unmatched)
+
+
+def _is_on_host(node: Node, host: str) -> bool:
+    """Whether `host` is the node's IP address, its host name, or the leading labels of that name."""
+    return host == node.ip or f"{host_of(node.address)}.".startswith(f"{host}.")
 
 
 def leading_member(
     members: Sequence[Server], leader: Leader, raft_address: str, advertised: Mapping[str, str]
 ) -> Standby:
-    """The leader as a member. `raft_address` and `advertised` are as for `find_standbys`."""
+    """Describe the leader as a `Standby`, so that it can be restarted like the other members.
+
+    `raft_address` is the leader's. `advertised` maps Raft addresses to API addresses.
+    """
     raft_address = authority_of(raft_address)
     address = advertised.get(raft_address, "") if leader.standby else leader.address
     name = next((member.id for member in members if member.address == raft_address), "")
@@ -168,7 +184,7 @@ def leading_member(
 
 
 def standby_at(node: Node) -> Standby:
-    """A standby of which only a given address is known."""
+    """Build a `Standby` for a node that is known only by its configured address."""
     return Standby(
         name=node.address, address=node.address, ip=node.ip, available=node.state is NodeState.STANDBY
     )
@@ -177,19 +193,23 @@ def standby_at(node: Node) -> Standby:
 def needing_restart(
     standbys: Sequence[Standby], spare: Sequence[Node], forwarding: Container[tuple[str, str]]
 ) -> tuple[Standby, ...]:
-    """The standbys that answer reads themselves, or may.
+    """Return the standbys that may serve reads themselves, in restart order.
 
     Args:
-        standbys: as `find_standbys` returns them.
-        spare: as `find_standbys` returns them.
-        forwarding: address and IP address of the nodes that were seen to answer no read themselves.
+        standbys: the Raft members other than the leader, from `find_standbys`.
+        unmatched: the nodes that match none of these members, from `find_standbys`.
+        forwarding: the (address, IP address) of each node that was observed to forward all reads.
     """
-    left = [each for each in standbys if (each.address, each.ip) not in forwarding]
-    if len(spare) >= len(left) and all((node.address, node.ip) in forwarding for node in spare):
-        left = [each for each in left if each.ip]  # the others are the spare nodes, in some order
-    return in_restart_order(left)
+    remaining = [standby for standby in standbys if (standby.address, standby.ip) not in forwarding]
+    if len(spare) >= len(remaining) and all((node.address, node.ip) in forwarding for node in spare):
+        # The standbys without an IP address are the unmatched nodes in some order, and those all forward.
+        remaining = [standby for standby in remaining if standby.ip]
+    return in_restart_order(remaining)
 
 
 def in_restart_order(standbys: Iterable[Standby]) -> tuple[Standby, ...]:
-    """Absent nodes first, since the quorum needs them while another restarts. Then those without a vote."""
-    return tuple(sorted(standbys, key=lambda each: (each.available, each.voter, each.name)))
+    """Sort standbys into restart order: unavailable nodes, then non-voters, then voters.
+
+    Unavailable nodes come first because the quorum needs them while another node restarts.
+    """
+    return tuple(sorted(standbys, key=lambda standby: (standby.available, standby.voter, standby.name)))

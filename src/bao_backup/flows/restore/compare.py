@@ -1,4 +1,4 @@
-"""Reads a snapshot of the server to find out the origin of its data, and its keys. Changes nothing."""
+"""Reads a server's snapshot to compare its records with a backup's, or to identify its keys. Read-only."""
 
 from __future__ import annotations
 
@@ -28,9 +28,9 @@ class StoredSnapshot:
     """A snapshot in a store or a file, which can be read several times.
 
     Args:
-        store: where it is.
+        store: the store that holds it.
         stored: the object. Reading fails if it was replaced.
-        identities: decrypt it, if it is encrypted.
+        identities: the private keys that decrypt it, if it is encrypted.
     """
 
     def __init__(self, store: Readable, stored: Stored, identities: Sequence[object] = ()) -> None:
@@ -40,7 +40,7 @@ class StoredSnapshot:
         self.size = stored.size
 
     def chunks(self) -> Iterator[bytes]:
-        """Its bytes. Raises StorageError, and as `decrypt`."""
+        """Stream the snapshot's bytes. Raises StorageError, and the errors of `decrypt`."""
         return snapshot_chunks(self._store, self._stored, self._identities)
 
 
@@ -51,23 +51,23 @@ def compare_with_server(
     before: StoredSnapshot | None,
     context: RunContext,
 ) -> RecordComparison:
-    """Read a snapshot of the leader, the backup, and the data from before, side by side.
+    """Compare the leader's records with those of `backup` and `before`, streaming all three in one pass.
 
     Args:
-        bao: the cluster, logged in.
-        leader: the node to ask.
-        backup: what was, or should have been, restored.
-        before: what the server held before the restore, where that was backed up.
-        context: of the run; its reporter gets the number of bytes read from the server.
+        bao: the cluster's client, logged in.
+        leader: the node to take a snapshot of.
+        backup: the snapshot that was, or should have been, restored.
+        before: the server's data from before the restore, if it was backed up.
+        context: the run's context. Its reporter receives the number of bytes read from the server.
 
-    Raises SnapshotError and its kinds, StorageError, ArchiveError, InterruptedRunError.
+    Raises SnapshotError or a subclass, StorageError, ArchiveError, InterruptedRunError.
     """
     cancellation = context.cancellation
     cancellation.raise_if_cancelled()
     with cancellation.closing(bao.interrupt):
         stream = bao.snapshot(leader)
 
-    def server() -> Generator[bytes, None, None]:
+    def server_chunks() -> Generator[bytes, None, None]:
         size = 0
         for chunk in stream:
             cancellation.raise_if_cancelled()
@@ -78,37 +78,42 @@ def compare_with_server(
     with (
         closing(stream),
         cancellation.closing(stream.close),
-        closing(_ahead(backup.chunks, cancellation)) as ours,
-        closing(_ahead(before.chunks if before else _nothing, cancellation)) as former,
+        closing(_ahead(backup.chunks, cancellation)) as backup_chunks,
+        closing(_ahead(before.chunks if before else _nothing, cancellation)) as before_chunks,
     ):
         return compare_records(
-            read_records(server()), read_records(ours), read_records(former) if before else None
+            read_records(server_chunks()),
+            read_records(backup_chunks),
+            read_records(before_chunks) if before else None,
         )
 
 
 def compare_stored(before: StoredSnapshot, backup: StoredSnapshot, cancellation: Cancellation) -> Undone:
-    """What a restore of the backup changed. Raises StorageError, ArchiveError, InterruptedRunError."""
+    """Return what restoring `backup` over the data in `before` changed.
+
+    Raises StorageError, ArchiveError, InterruptedRunError.
+    """
     with (
-        closing(_ahead(before.chunks, cancellation)) as former,
-        closing(_ahead(backup.chunks, cancellation)) as ours,
+        closing(_ahead(before.chunks, cancellation)) as before_chunks,
+        closing(_ahead(backup.chunks, cancellation)) as backup_chunks,
     ):
-        return find_undone(read_records(former), read_records(ours))
+        return find_undone(read_records(before_chunks), read_records(backup_chunks))
 
 
 class ServerKeys(NamedTuple):
-    """The keys generation and the seal keys in a server's snapshot. Empty if unknown."""
+    """The key generation and the seal keys in a server's snapshot. Empty if unknown."""
 
     generation: str = ""
     #: The names of an automatic seal's keys.
     seal_keys: tuple[str, ...] = ()
-    #: The Raft addresses of its members, which the same bytes name.
+    #: The Raft addresses of the cluster's members, from the snapshot's metadata.
     members: tuple[str, ...] = ()
 
 
 def read_server_keys(bao: Bao, leader: Leader, cancellation: Cancellation) -> ServerKeys:
     """Read the leader's key generation and seal keys from the first bytes of a snapshot.
 
-    Reads only as much as is needed. A login that may not read snapshots is not an error here.
+    Reads only as much as is needed. The result is empty if the token may not read snapshots.
     """
     try:
         with cancellation.closing(bao.interrupt):

@@ -28,18 +28,19 @@ from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Detail
 
-#: Samples between two comparisons of records, at first and at most: each comparison reads a whole snapshot.
-FIRST_PAUSE, LONGEST_PAUSE = 3, 60
-#: After so many failed comparisons the records count as unreadable.
+#: The backoff between two comparisons of records, in health samples. Each comparison reads a whole snapshot.
+FIRST_PAUSE = 3
+LONGEST_PAUSE = 60
+#: After this many failed comparisons the records count as unreadable.
 FAILURES = 3
-#: A leader serves no request while it applies a snapshot. One that has sent so many has applied what it will.
+#: A leader serves no requests while it applies a snapshot, so after this many comparisons none is pending.
 COMPARISONS = 3
 #: How often a login is tried under one leadership: a server may lock out an account that fails too often.
 LOGIN_ATTEMPTS = 3
 _NOT_ASKED = Evidence(origin=DataOrigin.UNKNOWN, text="has not been checked yet")
-#: Not "the backup": only the records show which snapshot was applied.
+#: Says "restored data", not "the backup": only the records show which snapshot was applied.
 _SERVES = "serves restored data now; comparing it with the backup to confirm the restore"
-#: From this size on, the comparison takes long, and people want to know that the outage is over.
+#: From this size on, the comparison is slow, so the end of the outage is reported before it.
 _LARGE_BACKUP_BYTES = 100 * 1024**2
 _NO_MARKER = f"no marker was written: the token lacks permission to update {MARKER_PATH}"
 
@@ -48,12 +49,12 @@ class EvidenceGatherer:
     """Collects evidence from leaders that settle after a snapshot was sent.
 
     Args:
-        submitted: what was sent.
-        backup: the same snapshot.
-        before: the data from before the restore, where that was backed up.
+        submitted: the submission of the snapshot.
+        backup: the snapshot that was sent.
+        before: the data from before the restore, if it was backed up.
         neighbours: the other backups of the backup's cluster.
-        server: the cluster.
-        context: of the run.
+        server: the cluster being restored.
+        context: the run's context.
     """
 
     def __init__(
@@ -78,52 +79,58 @@ class EvidenceGatherer:
         self._start_again()
 
     def _start_again(self) -> None:
-        """Discard the evidence of an earlier leader: this one may have other data."""
+        """Discard the evidence and counters of the previous leader, whose data may differ."""
         self._evidence = _NOT_ASKED
         #: Samples until records are compared again.
-        self._due, self._pause = 0, FIRST_PAUSE
-        self._logins = self._failures = self._comparisons = 0
+        self._due = 0
+        self._pause = FIRST_PAUSE
+        self._logins = 0
+        self._failures = 0
+        self._comparisons = 0
 
     @property
     def missing(self) -> tuple[str, ...]:
-        """The reasons why evidence is missing, for people."""
+        """Messages that explain why evidence is missing."""
         if not self._why_not_compared:
             return ()
         no_marker = () if self._submitted.marker_until else (_NO_MARKER,)
         return (self._why_not_compared, *no_marker)
 
     def glance(self, sample: HealthSample) -> None:
-        """Announce restored data at a leader that has not settled yet. No verdict rests on this look."""
+        """Report if a leader that has not settled yet serves restored data. Does not affect the verdict."""
         # A server that is about to seal itself may still look like a leader.
         if sample.leader is not None and not self._announced and not self._submitted.seals:
             self._announce(sample.leader, self._ask_for_marker(sample, sample.leader))
 
     def _announce(self, leader: Leader, evidence: Evidence) -> None:
-        """Report once that a leader, which has just answered a request, has applied a snapshot."""
+        """Report, at most once, that the leader serves restored data, if `evidence` shows that."""
         if evidence.origin is DataOrigin.BACKUP and not self._announced:
             self._announced = True
-            self._due = 0  # comparisons that failed while it applied the snapshot are no reason to wait
+            # Comparisons that failed while the leader applied the snapshot are no reason to back off.
+            self._due = 0
             message = f"{leader.address} {_SERVES}"
             is_large = self._backup.size >= _LARGE_BACKUP_BYTES
             self._context.reporter.report(message if is_large else Detail(message))
 
     def gather(self, sample: HealthSample) -> Evidence:
-        """The evidence of a settled leader. Asks again only if it may have changed."""
+        """Return the evidence for a settled leader. Queries it only if the evidence may have changed."""
         leader = sample.leader or sample.elsewhere
-        assert leader is not None  # noqa: S101 - a settled one
-        last, self._last = self._last, sample
-        if last is None or leadership_changed(last, sample) or not _same_leader(last, sample):
+        assert leader is not None  # noqa: S101 - the cluster has settled
+        previous = self._last
+        self._last = sample
+        if previous is None or leadership_changed(previous, sample) or not _same_leader(previous, sample):
             self._start_again()
         if self._evidence.origin is not DataOrigin.BACKUP:
             self._evidence = self._ask(sample, leader)
         return self._evidence
 
     def _ask(self, sample: HealthSample, leader: Leader) -> Evidence:
-        other = evidence_of_identity(self._submitted, leader) or self._ask_for_marker(sample, leader)
-        if other.origin is DataOrigin.BEFORE:
-            return other
-        if other.basis is Basis.MARKER:
-            self._announce(leader, other)
+        """Check the cluster id and the marker, then compare records if a comparison is due."""
+        indirect = evidence_of_identity(self._submitted, leader) or self._ask_for_marker(sample, leader)
+        if indirect.origin is DataOrigin.BEFORE:
+            return indirect
+        if indirect.basis is Basis.MARKER:
+            self._announce(leader, indirect)
         if cannot_be_applied_yet(self._submitted, sample):
             return Evidence(origin=DataOrigin.UNKNOWN, text="has not applied the snapshot yet")
         if self._due:
@@ -132,16 +139,19 @@ class EvidenceGatherer:
         self._due = self._pause
         self._pause = min(2 * self._pause, LONGEST_PAUSE)
         try:
-            evidence = self._ask_records(sample, leader, other)
+            evidence = self._ask_records(sample, leader, indirect)
         except InterruptedRunError:
             raise
         except BaoBackupError as error:
-            return self._without_records(sample, other, error)
+            return self._without_records(sample, indirect, error)
         self._why_not_compared = ""
         return evidence
 
     def _ask_records(self, sample: HealthSample, leader: Leader, other: Evidence) -> Evidence:
-        """Compare the leader's records with the backup's. Raises if they cannot be read now."""
+        """Compare the leader's records with the backup's. Raises if they cannot be read now.
+
+        `indirect` is the evidence from the cluster id or the marker.
+        """
 
         def compare(neighbour: StoredSnapshot) -> RecordComparison:
             self._log_in(leader)
@@ -157,39 +167,46 @@ class EvidenceGatherer:
         self._context.reporter.report(Detail(f"comparing the records of {leader.address} with the backup's"))
         records = compare_with_server(self._server.bao, leader, self._backup, self._before, self._context)
         self._comparisons += 1
-        answers = self._submitted.accepted and self._comparisons >= COMPARISONS
+        is_responsive = self._submitted.accepted and self._comparisons >= COMPARISONS
         settled = sample.leader is not None and (
-            answers or leadership_changed(self._submitted.before, sample)
+            is_responsive or leadership_changed(self._submitted.before, sample)
         )
         evidence = combine(records, other, settled=settled)
         if evidence.origin is DataOrigin.BACKUP and needs_neighbours(records):
-            rival = self._neighbours.find_rival(compare)
+            better_match = self._neighbours.find_rival(compare)
             # A few records that clients deleted may fit a neighbour by chance.
-            if rival is not None and (rival.comparison.before_witnesses_held or records.much_changed):
-                text = f"{evidence.text}: {describe_likeness(*rival)}"
+            if better_match is not None and (
+                better_match.comparison.before_witnesses_held or records.much_changed
+            ):
+                text = f"{evidence.text}: {describe_likeness(*better_match)}"
                 return Evidence(origin=DataOrigin.UNKNOWN, basis=Basis.RECORDS, text=text, final=True)
         return evidence
 
     def _without_records(self, sample: HealthSample, other: Evidence, error: BaoBackupError) -> Evidence:
-        """The evidence after a failed comparison. The other evidence counts only if the failure lasts."""
+        """Record a failed comparison, and return the evidence that remains.
+
+        The `indirect` evidence (cluster id or marker) counts only if access is denied or the failure
+        persists.
+        """
         self._failures += 1
         self._why_not_compared = f"its records could not be compared: {error.summary}"
-        refused, repeated = isinstance(error, LoginError | SnapshotDeniedError), self._failures >= FAILURES
-        if other.origin is DataOrigin.BACKUP and (refused or repeated):
+        denied = isinstance(error, LoginError | SnapshotDeniedError)
+        repeated = self._failures >= FAILURES
+        if other.origin is DataOrigin.BACKUP and (denied or repeated):
             return other
-        # A store may recover, and a leader may still answer for the marker. A refusal stays.
-        final = repeated and (sample.leader is None or (refused and not self._submitted.marker_until))
+        # A store may recover, and a leader may still respond about the marker. A denial is permanent.
+        final = repeated and (sample.leader is None or (denied and not self._submitted.marker_until))
         return Evidence(origin=DataOrigin.UNKNOWN, text=self._why_not_compared, final=final)
 
     def _ask_for_marker(self, sample: HealthSample, leader: Leader) -> Evidence:
-        """Evidence from the marker, until the marker expires."""
-        found = None
+        """Look up the marker on the leader. An expired marker gives no evidence."""
+        has_marker = None
         if self._context.clock.monotonic() < self._submitted.marker_until:
             try:
-                found = self._server.bao.has_marker(leader)
+                has_marker = self._server.bao.has_marker(leader)
             except BaoBackupError as error:
                 return Evidence(origin=DataOrigin.UNKNOWN, text=f"does not respond ({error.why})")
-        return evidence_of_marker(sample, found=found)
+        return evidence_of_marker(sample, found=has_marker)
 
     def _log_in(self, leader: Leader) -> None:
         """Log in again if necessary, unless that has failed too often."""

@@ -1,6 +1,6 @@
 """Finds out, at any time after a restore, whether a server has the backup's data or the old data.
 
-Changes nothing but the login, which is obtained and revoked.
+Changes nothing on the server, apart from logging in and revoking that token.
 """
 
 from __future__ import annotations
@@ -50,11 +50,11 @@ _ASK_FOR_RIVAL = "run this again with --key {key}, or check the server's data yo
 class FindOutResult(Value, frozen=True, kw_only=True):
     """The result for a server with the backup's data."""
 
-    #: The backup, for people.
+    #: The backup's location, for display.
     location: str
     leader: Leader
     comparison: RecordComparison
-    #: Whether each node answers with that data. Empty for one node. Where standbys serve no reads, only
+    #: Whether each node serves that data. Empty for a single node. If standbys serve no reads, lists only
     #: those that are behind the leader.
     nodes: tuple[NodeCheck, ...] = ()
     #: The nodes that are stale, with what their restart needs.
@@ -77,73 +77,73 @@ def find_out(
     """Compare the server's records with those of the backup and of its neighbours.
 
     Args:
-        settings: of the restore: which backup, and which server.
-        former: the key of the safety backup, which holds the data from before; empty where there is none.
-        bao: the server.
-        source: where the backup is.
-        safety: where `former` is.
-        context: of the run.
-        trusted: as of the restore.
-        retry: how often and how long to try.
+        settings: the restore's settings, which select the backup and the server.
+        former: the key of the safety backup, which holds the data from before. Empty if there is none.
+        bao: the server's client.
+        source: the store that holds the backup.
+        safety: the store that holds `former`.
+        context: the run's context.
+        trusted: the trusted signing keys, as in the restore.
+        retry: how often and how long to retry.
 
     Raises RestoreNotAppliedError if the server has the data from before, RestoreUnknownError if the records
-    do not show the origin, and errors of reading.
+    do not show the origin, and any error from reading the snapshots.
     """
     stored, location = BackupSource(settings, source, context, trusted=trusted).find()
     backup = StoredSnapshot(source, stored, context.identities)
-    before, until = None, context.clock.now()
+    before = None
+    until = context.clock.now()
     if former and safety is not None and settings.safety is not None:
         former = complete_key(safety, settings.safety.prefix, former, (), context.reporter)
-        kept = safety.head(former)
-        before, until = (
-            StoredSnapshot(safety, kept, context.identities),
-            time_of(safety, former, kept.modified),
-        )
+        safety_object = safety.head(former)
+        before = StoredSnapshot(safety, safety_object, context.identities)
+        until = time_of(safety, former, safety_object.modified)
     server = RestoreServer(bao, context, retry or RestoreRetryPolicy())
     neighbours = Neighbours(source, stored.key, former, until, context.identities)
 
     def compare() -> tuple[Leader, RecordComparison, Rival | None]:
         leader = server.find_leader()
 
-        def compare_with(third: StoredSnapshot | None) -> RecordComparison:
+        def compare_with(alternative: StoredSnapshot | None) -> RecordComparison:
             server.login.ensure(leader)
-            return compare_with_server(bao, leader, backup, third, context)
+            return compare_with_server(bao, leader, backup, alternative, context)
 
         context.reporter.report(f"comparing the records of {leader.address} with those of {location}")
         comparison = compare_with(before)
-        # Without the time of the restore, a backup that was taken since would look like a rival.
-        ask = before is not None and comparison.origin is not DataOrigin.BEFORE
-        return leader, comparison, neighbours.find_rival(compare_with) if ask else None
+        # Only the safety backup dates the restore. Without it, any backup taken since would match better.
+        check_neighbours = before is not None and comparison.origin is not DataOrigin.BEFORE
+        better_match = neighbours.find_rival(compare_with) if check_neighbours else None
+        return leader, comparison, better_match
 
-    def check() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
+    def check_standbys() -> tuple[tuple[NodeCheck, ...], StaleStandbys | None]:
         leader = bao.find_leader()
         server.login.ensure(leader)
-        undone = cache(lambda: _find_undone(backup, before, source, stored.key, bao.members(leader), context))
+        get_changes = cache(
+            lambda: _find_undone(backup, before, source, stored.key, bao.members(leader), context)
+        )
         if standbys_serve_reads(leader):
-            nodes = check_nodes(bao, leader, undone, context.cancellation)
+            nodes = check_nodes(bao, leader, get_changes, context.cancellation)
         else:
             nodes = find_behind(bao, leader, context.cancellation)
-        return nodes, _to_restart(bao, leader, nodes, undone, context)
+        return nodes, _to_restart(bao, leader, nodes, get_changes, context)
 
     nodes: tuple[NodeCheck, ...] = ()
-    stale, unchecked = None, ""
+    stale = None
+    unchecked = ""
     try:
-        leader, comparison, rival = server.retry(compare)
+        leader, comparison, better_match = server.retry(compare)
         if comparison.origin is not DataOrigin.BEFORE:
             try:
-                nodes, stale = server.retry(check)
+                nodes, stale = server.retry(check_standbys)
             except (LeaderError, LeaderLostError, LoginError) as error:
                 unchecked = f"the standbys were not checked: {error.summary}"
     finally:
-        why = server.login.release(may_be_gone=False)
-    if rival is not None or comparison.origin is DataOrigin.UNKNOWN:  # no result will carry them
-        for line in filter(None, (*(each.describe() for each in nodes), unchecked)):
-            context.reporter.report(line)
-        if stale and any(check.behind for check in nodes):  # whichever data the cluster has
-            for line in "\n".join(restart_steps(stale)).splitlines():
-                context.reporter.report(line)
-    _raise_unless_backup(f"compare {leader.address} with {location}", comparison, rival)
-    unrevoked = why and f"the login token was not revoked: {why}"
+        revoke_failure = server.login.release(may_be_gone=False)
+    if better_match is not None or comparison.origin is DataOrigin.UNKNOWN:
+        # An error is raised below, so no result will carry the checks.
+        _report_node_checks(nodes, stale, unchecked, context)
+    _raise_unless_backup(f"compare {leader.address} with {location}", comparison, better_match)
+    unrevoked = f"the login token was not revoked: {revoke_failure}" if revoke_failure else ""
     return FindOutResult(
         location=location,
         leader=leader,
@@ -154,6 +154,19 @@ def find_out(
     )
 
 
+def _report_node_checks(
+    checks: Sequence[NodeCheck], stale: StaleStandbys | None, warning: str, context: RunContext
+) -> None:
+    """Report each node's verdict and `warning`, and the restart steps if a node is behind the leader."""
+    verdicts = [check.describe() for check in checks]
+    for line in filter(None, (*verdicts, warning)):
+        context.reporter.report(line)
+    # A node that is behind needs a restart, whichever data the cluster has.
+    if stale and any(check.behind for check in checks):
+        for line in "\n".join(restart_steps(stale)).splitlines():
+            context.reporter.report(line)
+
+
 def _find_undone(
     backup: StoredSnapshot,
     before: StoredSnapshot | None,
@@ -162,13 +175,20 @@ def _find_undone(
     members: Sequence[str] | None,
     context: RunContext,
 ) -> Undone | None:
-    """What the restore changed, by the given safety backup or these servers' newest. None without one."""
+    """Return what the restore changed, or None without a readable safety backup.
+
+    Compares `backup` with `before`, or else with the newest safety backup of these servers in its folder.
+    """
     try:
         if before is None and store.location:
             prefix = key.rpartition("/")[0]
             backups = catalogue(store.list(prefix), prefix)
-            safety = (backup for backup in backups if backup.kind == PRE_RESTORE_KIND)
-            newest = next((one for one in safety if not _is_of_others(store, one.key, members)), None)
+            own_safety_backups = (
+                candidate
+                for candidate in backups
+                if candidate.kind == PRE_RESTORE_KIND and not _is_of_others(store, candidate.key, members)
+            )
+            newest = next(own_safety_backups, None)
             if newest is not None and newest.key != key:
                 before = StoredSnapshot(store, store.head(newest.key), context.identities)
         return compare_stored(before, backup, context.cancellation) if before else None
@@ -178,7 +198,10 @@ def _find_undone(
 
 
 def _is_of_others(store: Readable, key: str, members: Sequence[str] | None) -> bool:
-    """A restore with --to leaves the safety backup of those servers in the cluster's folder."""
+    """Whether the receipt of the backup `key` names only servers outside the Raft `members`.
+
+    A restore with --to leaves the safety backup of those other servers in the cluster's folder.
+    """
     receipt = find_receipt(store, key)
     return receipt is not None and is_from_other_servers(receipt.snapshot.servers, members)
 
@@ -190,33 +213,38 @@ def _to_restart(
     undone: Callable[[], Undone | None],
     context: RunContext,
 ) -> StaleStandbys | None:
-    """The stale nodes. Every node if one is cut off, or if restarting only some could cut one off."""
+    """Return the nodes that need a restart, or None if no node is stale.
+
+    Normally these are the stale nodes. If one is cut off from the leader, or a partial restart could cut one
+    off, all nodes need a restart.
+    """
     stale = in_restart_order(check.node for check in nodes if check.state is Freshness.STALE)
     if not stale:
         return None
     behind = {(check.node.address, check.node.ip) for check in nodes if check.behind}
-    last = None
+    leader_node = None
     if behind or (changes := undone()) is None or changes.identity:
-        known = read_membership(bao, leader, context.cancellation)
-        standbys, last = find_every_node(bao, leader, bao.nodes(), known)
+        membership = read_membership(bao, leader, context.cancellation)
+        standbys, leader_node = find_every_node(bao, leader, bao.nodes(), membership)
         # The quorum needs those that are behind while another node restarts.
         stale = tuple(sorted(standbys, key=lambda standby: (standby.address, standby.ip) not in behind))
     return StaleStandbys(
         nodes=stale,
         unseal_with="" if bao.seal(leader).automatic else "the unseal keys from the time of the backup",
         namespace=namespace_of_servers([check.node.address for check in nodes], ""),
-        leader=last,
+        leader=leader_node,
         product=leader.product,
     )
 
 
 def _raise_unless_backup(doing: str, comparison: RecordComparison, rival: Rival | None) -> None:
-    figures = comparison.describe()
+    """Raise unless the comparison shows that the server holds this backup's data."""
+    counts = comparison.describe()
     if rival is not None:
-        why = f"{describe_likeness(*rival)}; it holds {figures}"
+        why = f"{describe_likeness(*rival)}; it holds {counts}"
         raise RestoreUnknownError(doing, why, hint=_ASK_FOR_RIVAL.format(key=rival.key))
     if comparison.origin is DataOrigin.BEFORE:
-        raise RestoreNotAppliedError(doing, f"it still holds the data from before the restore: {figures}")
+        raise RestoreNotAppliedError(doing, f"it still holds the data from before the restore: {counts}")
     if comparison.origin is DataOrigin.UNKNOWN:
-        why = f"the origin of its data is unknown: it holds {figures}: {comparison.why_unknown}"
+        why = f"the origin of its data is unknown: it holds {counts}: {comparison.why_unknown}"
         raise RestoreUnknownError(doing, why, hint=_LOOK if comparison.with_before else _GIVE_FORMER)

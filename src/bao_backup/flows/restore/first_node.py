@@ -1,4 +1,4 @@
-"""The new node that gets the backup, from its initialisation until it serves the backup's data."""
+"""Takes the first new node from its initialisation until it serves the backup's data."""
 
 from __future__ import annotations
 
@@ -27,15 +27,15 @@ from bao_backup.ports.new_servers import NewNode
 
 #: The longest time between two checks of a node, in seconds.
 MAX_POLL_INTERVAL = 0.25
-#: After this many seconds of waiting, people are pointed to the server's log.
+#: After waiting this long, the user is pointed to the server's log.
 LONG_WAIT = 30.0
 
 
 class FirstNode:
-    """The steps on that node, in order.
+    """The new node that receives the backup. Call `initialize`, `restore` and `unseal`, in that order.
 
     Attributes:
-        stage: what is known about the node. Another thread may read it at any time.
+        stage: how far the node is known to have progressed. Another thread may read it at any time.
     """
 
     def __init__(
@@ -56,7 +56,7 @@ class FirstNode:
         self._throwaway_keys: tuple[bytes, ...] = ()
 
     def initialize(self) -> Standby:
-        """Make it the leader of an empty cluster. Returns its place in that cluster.
+        """Initialise the node as the leader of an empty cluster, and return its Raft membership.
 
         It gets the backup's number of shares and threshold: a server keeps both until it is restarted.
         """
@@ -81,7 +81,7 @@ class FirstNode:
             return self._node.membership()
 
     def restore(self) -> NodeStatus:
-        """Send the backup, and wait until it is applied. Then a Shamir seal is closed."""
+        """Send the backup, and wait until it is applied. A node with a Shamir seal is then sealed."""
         self._context.reporter.report(f"sending the backup to {self._name}")
         self._send()
         with self._cancellable():
@@ -90,7 +90,7 @@ class FirstNode:
             return self._confirm_by_keys()
 
     def unseal(self, keys: Sequence[bytes]) -> NodeStatus:
-        """Unseal it with the backup's keys, and wait until it leads."""
+        """Unseal the node with the backup's keys, and wait until it is active."""
         self._context.reporter.report(f"unsealing {self._name} with the backup's keys")
         with self._cancellable():
             self._open(keys)
@@ -111,31 +111,35 @@ class FirstNode:
         return self._retry.settling(self._proposal.contents.meta.size)
 
     def _send(self) -> None:
-        """Send again if nothing was applied: giving up would leave a server that nobody can open."""
+        """Send the backup, retrying transient failures as long as nothing was applied.
+
+        Aborting here would leave a server that nobody can unseal.
+        """
         for attempt in range(1, self._retry.attempts + 1):
             try:
                 return self._send_once()
             except StoredDiffersError as error:
                 raise self._source.explain(error) from error
             except BaoBackupError as error:
-                may_pass = error.transient or isinstance(error, RestoreCutOffError)
-                if not may_pass or self.stage is InitStage.SENT or attempt == self._retry.attempts:
+                is_retryable = error.transient or isinstance(error, RestoreCutOffError)
+                if not is_retryable or self.stage is InitStage.SENT or attempt == self._retry.attempts:
                     raise
                 self._context.reporter.report(f"{error.summary}; sending it again")
             self._context.cancellation.wait(self._retry.pause)
         return None
 
     def _send_once(self) -> None:
-        proposal, cancellation = self._proposal, self._context.cancellation
+        proposal = self._proposal
+        cancellation = self._context.cancellation
         chunks = ahead(self._source.again(proposal.stored, proposal.contents), cancellation)
 
-        def tracked() -> Iterator[bytes]:
+        def tracked_chunks() -> Iterator[bytes]:
             yield from chunks
             self.stage = InitStage.SENT  # the snapshot's end is held back until here
 
         with closing(chunks), self._cancellable():
             try:
-                self._node.load(tracked(), proposal.contents.size)
+                self._node.load(tracked_chunks(), proposal.contents.size)
             except RestoreUnknownError:
                 self._context.reporter.report("the server's response was lost: watching what it does")
             except BaoBackupError:
@@ -143,7 +147,10 @@ class FirstNode:
                 raise
 
     def _confirm_by_keys(self) -> NodeStatus:
-        """A server seals itself when it has data of other keys, but also when it fails to write them."""
+        """Confirm a restore with a Shamir seal: the node must seal itself, and reject the throwaway keys.
+
+        Sealing alone proves nothing, since a server also seals itself when it fails to write the data.
+        """
         status = self._wait_for("apply the backup", _is_sealed, self._settle_seconds)
         try:
             self._open(self._throwaway_keys)
@@ -155,26 +162,31 @@ class FirstNode:
         raise InitIncompleteError(f"restore into {self._name}", why, hint="its log says why")
 
     def _confirm_by_token(self) -> NodeStatus:
-        """With an automatic seal a server stays unsealed, and forgets the throwaway token."""
+        """Confirm a restore with an automatic seal: the node must stay unsealed, and lose its token.
+
+        The token is the throwaway root token from `initialize`.
+        """
 
         def has_applied(status: NodeStatus) -> bool:
             try:
                 return _is_sealed(status) or (_is_active(status) and not self._node.knows_token())
             except LeaderLostError:
-                return False  # it does not answer while it applies the snapshot
+                return False  # it does not respond while it applies the snapshot
 
         status = self._wait_for("apply the backup", has_applied, self._settle_seconds)
         if _is_sealed(status):
             self.stage = InitStage.RESTORED
             raise wrong_seal_key_error(self._proposal)
         self.stage = InitStage.SERVING
-        # The answer above may be from before the change of the data.
+        # The status above may predate the restored data.
         return self._wait_for("become active with the backup's data", _is_active, self._settle_seconds)
 
     def _wait_for(self, doing: str, reached: Callable[[NodeStatus], bool], seconds: float) -> NodeStatus:
+        """Poll the node until `condition` holds. Raises LeaderLostError after `timeout` seconds."""
         clock, cancellation, reporter, _ = self._context
         reporter.waiting(f"{self._name} to {doing}")
-        started, reported = clock.monotonic(), False
+        started = clock.monotonic()
+        reported = False
         while not reached(status := self._node.status()):
             waited = clock.monotonic() - started
             if not reported and waited >= min(LONG_WAIT, seconds):
@@ -191,7 +203,7 @@ class FirstNode:
 
     @contextmanager
     def _cancellable(self) -> Iterator[None]:
-        """A cancellation ends the call that is under way, and takes the place of its error."""
+        """On cancellation, interrupt the current request, and raise the cancellation instead of its error."""
         cancellation = self._context.cancellation
         try:
             with cancellation.closing(self._node.interrupt):

@@ -1,9 +1,8 @@
-"""Restores one backup into servers that are not initialised, in two steps, as `run.RestoreFlow` does.
+"""Restores one backup into uninitialised servers, in two steps like `run.RestoreFlow`.
 
-`prove` checks the backup, the servers and the unseal keys. `carry_out` initialises the first node with
-throwaway keys, restores into it, unseals it with the backup's keys, and lets the others join.
-
-Lets new nodes join a restored leader, and unseals them.
+`InitFlow.prepare` checks the backup, the servers and the unseal keys. `InitFlow.execute` initialises the
+first node with throwaway keys, restores into it, and unseals it with the backup's keys. It then joins the
+other nodes to it, and unseals them too.
 """
 
 from __future__ import annotations
@@ -58,7 +57,7 @@ from bao_backup.flows.verify.source import SnapshotSource
 from bao_backup.ports import Detail
 from bao_backup.ports.new_servers import NewNode, NewServers
 
-#: After a step that it has accepted, a node gets this many pauses before the step is repeated.
+#: How many retry delays to wait before repeating a step that the node has accepted.
 _PAUSES_FOR_A_STEP = 10
 
 
@@ -72,7 +71,7 @@ class CheckedKeys(NamedTuple):
         return "CheckedKeys(...)"
 
 
-#: Reads the given unseal keys, and raises unless they open this backup. It may ask people.
+#: Reads the given unseal keys, and raises unless they open this backup. It may prompt the user.
 CheckKeys = Callable[[SnapshotSource], CheckedKeys]
 
 
@@ -82,17 +81,17 @@ class _Survey(NamedTuple):
 
 
 class InitFlow:
-    """One restore into new servers: `flow.carry_out(flow.prove())`.
+    """One restore into new servers: `flow.execute(flow.prepare())`.
 
     Args:
-        settings: the backup and the servers.
+        settings: the restore's settings.
         servers: the new servers.
-        former: further servers that must not be initialised. They get no secret.
-        source: the backup.
-        check_keys: None if no unseal keys are given.
-        context: of the run.
-        retry: how often and how long to try.
-        lookup_warnings: those of the lookup among several targets, which adds more while copies are read.
+        former: the servers at the cluster's former addresses. None may be initialised, or gets any secret.
+        source: finds and reads the backup.
+        check_keys: validates the unseal keys. None if no keys are given.
+        context: the run's context.
+        retry: how often and how long to retry.
+        lookup_warnings: warnings from the lookup across targets. The sequence grows while copies are read.
     """
 
     def __init__(
@@ -119,38 +118,41 @@ class InitFlow:
         self._keys = CheckedKeys()
         self._proposal: InitProposal | None = None
         self._first: FirstNode | None = None
-        #: Those of the proposal.
+        #: The proposal's warnings.
         self.warnings: tuple[str, ...] = ()
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
 
     @property
     def stage(self) -> InitStage:
-        """What is known about the first node."""
+        """How far the restore of the first node is known to have progressed."""
         return self._first.stage if self._first else InitStage.UNTOUCHED
 
     def explain(self, error: BaoBackupError) -> BaoBackupError:
-        """The error that ends the run, with the server's state and what to do."""
+        """Return the error to report, with the server's state and the next steps in its hint."""
         return explain_failure(error, self.stage, self._proposal)
 
     def prove(self) -> InitProposal:
         """Verify the backup, then check the servers and the keys. Changes nothing."""
-        begun = self._context.clock.monotonic()
+        started = self._context.clock.monotonic()
         backup = self._source.prove()
-        reading_seconds = self._context.clock.monotonic() - begun
-        self.key, contents = backup.stored.key, backup.contents
-        self.warnings = (*self._lookup_warnings, *backup.warnings)  # a failed check keeps them
+        reading_seconds = self._context.clock.monotonic() - started
+        self.key = backup.stored.key
+        contents = backup.contents
+        self.warnings = (*self._lookup_warnings, *backup.warnings)  # set now, in case a check fails
         seal = seal_of_backup(contents.inventory, keys_given=self._check_keys is not None)
-        given, former = self._wait_for_new_server(seal, backup.receipt)
-        nodes, absent = sort_nodes(given)
+        configured, former = self._wait_for_new_server(seal, backup.receipt)
+        nodes, absent = sort_nodes(configured)
         warnings = list(self.warnings)
         for node in nodes:
             check_node(node, contents.inventory, seal)
             warnings += self._compare_versions(backup, node)
         if self._check_keys is not None:
-            stored = SnapshotSource(self._source.store, backup.stored, self._context, backup.receipt)
-            self._keys = self._check_keys(stored)
-        warnings += (*self._keys.warnings, *describe_risks(contents, seal, (*absent, *sort_nodes(former)[1])))
+            snapshot = SnapshotSource(self._source.store, backup.stored, self._context, backup.receipt)
+            self._keys = self._check_keys(snapshot)
+        warnings += self._keys.warnings
+        _, former_absent = sort_nodes(former)
+        warnings += describe_risks(contents, seal, (*absent, *former_absent))
         self.warnings = tuple(dict.fromkeys(warnings))
         return InitProposal(
             namespace=self._settings.namespace,
@@ -173,33 +175,39 @@ class InitFlow:
         )
 
     def _ca_file_for_people(self) -> str:
-        """The CA file, unless its name means nothing in another command: that of a pipe, or inside a Job."""
+        """Return the CA file for suggested commands, or "" if its path is a pipe or inside a Job."""
         file = self._settings.bao.connection.ca_file
         return "" if self._settings.restore or ends_with_command(file) else file
 
     def _wait_for_new_server(self, seal: Seal, receipt: Receipt | None) -> _Survey:
+        """Poll the servers until an uninitialised one responds. Raises LeaderError on timeout."""
         clock, cancellation, reporter, _ = self._context
-        allowed = min(self._retry.leader_wait, self._retry.refused_wait)
-        until, reported = clock.monotonic() + allowed, ""
+        timeout = min(self._retry.leader_wait, self._retry.refused_wait)
+        deadline = clock.monotonic() + timeout
+        last_reported = ""
         while True:
-            found = self._survey(seal, receipt)
-            if any(node.state is NodeState.NOT_INITIALISED for node in found.given):
-                return found
-            error, remaining = no_server_error(found.given), cancellation.remaining
-            if clock.monotonic() >= until or (remaining is not None and remaining <= 2 * self._retry.pause):
+            statuses = self._survey(seal, receipt)
+            if any(node.state is NodeState.NOT_INITIALISED for node in statuses.given):
+                return statuses
+            error = no_server_error(statuses.given)
+            remaining = cancellation.remaining
+            if clock.monotonic() >= deadline or (
+                remaining is not None and remaining <= 2 * self._retry.pause
+            ):
                 raise error
-            if error.why != reported:
-                reporter.report(f"waiting for a new server: {error.why} (up to {allowed:g} s)")
+            if error.why != last_reported:
+                reporter.report(f"waiting for a new server: {error.why} (up to {timeout:g} s)")
                 reporter.report(error.hint)
-                reported = error.why
+                last_reported = error.why
             cancellation.wait(self._retry.pause)
 
     def _survey(self, seal: Seal, receipt: Receipt | None) -> _Survey:
-        """Ask all servers. Raises if one of them is or may be initialised."""
-        given, former = self._servers.survey(), self._former.survey() if self._former else ()
-        refuse_initialized((*given, *former), seal, receipt.cluster.id if receipt else "")
-        refuse_unverified((*given, *former))
-        return _Survey(given, former)
+        """Fetch the status of all servers. Raises if one of them is, or may be, initialised."""
+        configured = self._servers.survey()
+        former = self._former.survey() if self._former else ()
+        refuse_initialized((*configured, *former), seal, receipt.cluster.id if receipt else "")
+        refuse_unverified((*configured, *former))
+        return _Survey(configured, former)
 
     def _compare_versions(self, backup: ProvenBackup, node: NodeStatus) -> tuple[str, ...]:
         version = snapshot_version(backup.contents, backup.receipt)
@@ -208,13 +216,13 @@ class InitFlow:
         return compare_versions(backup.location, version, node.version, force=force, products=products)
 
     def carry_out(self, proposal: InitProposal) -> CompletedInit:
-        """Execute the proposed restore. Pass its errors to `explain`."""
+        """Execute the proposed restore. The caller should pass any error to `explain_failure`."""
         if self._first is not None:
             raise InternalError(f"restore {proposal.location}", "this flow has initialised a server already")
         self._proposal = proposal
-        # A person may have taken long to answer.
-        now = self._survey(proposal.seal, proposal.receipt).given
-        if changed := [node.name for node in proposal.new_nodes if node not in now]:
+        # Check the servers again: the user may have taken a long time to confirm.
+        current = self._survey(proposal.seal, proposal.receipt).given
+        if changed := [node.name for node in proposal.new_nodes if node not in current]:
             why = f"{', '.join(changed)} has changed since the confirmation"
             raise RestoreError(f"restore {proposal.location}", why, hint="run the command again")
         node = self._servers.node(proposal.new_nodes[0])
@@ -224,7 +232,8 @@ class InitFlow:
         status = first.restore()
         if status.state is NodeState.SEALED and self._keys.shares:
             status = first.unseal(self._keys.shares)
-        sealed, others = not status.is_unsealed, proposal.new_nodes[1:]
+        sealed = not status.is_unsealed
+        others = proposal.new_nodes[1:]
         if not sealed:
             others = join_nodes(
                 [self._servers.node(other) for other in others],
@@ -236,9 +245,13 @@ class InitFlow:
             )
         waiting = [other for other in others if not other.is_unsealed]
         # With an automatic seal, a node that has joined may stay sealed until the first one is restarted.
-        expected = {NodeState.SEALED} if proposal.seal.automatic else set()
-        if not sealed and any(other.state not in expected for other in waiting):
+        tolerated_states = {NodeState.SEALED} if proposal.seal.automatic else set()
+        if not sealed and any(other.state not in tolerated_states for other in waiting):
             raise not_joined_error(proposal, waiting)
+        if sealed:
+            evidence = f"{status.name} has the backup, and waits for its unseal keys"
+        else:
+            evidence = f"{status.name} leads the cluster {status.cluster_id}".rstrip()
         return CompletedInit(
             namespace=proposal.namespace,
             name=proposal.name,
@@ -250,9 +263,7 @@ class InitFlow:
             leader=proposal.leader if sealed else _as_leader(status),
             started=self.started,
             finished=self._context.clock.now(),
-            evidence=f"{status.name} has the backup, and waits for its unseal keys"
-            if sealed
-            else f"{status.name} leads the cluster {status.cluster_id}".rstrip(),
+            evidence=evidence,
             next_steps=steps_after(proposal, sealed=sealed, waiting=waiting),
             warnings=(*self.warnings, *compare_cluster_ids(proposal, status)),
             not_checked=describe_unchecked(proposal, status),
@@ -263,11 +274,11 @@ class InitFlow:
         )
 
     def _drop_aliases(self, proposal: InitProposal) -> InitProposal:
-        """Leave out the addresses that turn out to lead to the first node, and warn of them."""
-        answers = [self._servers.node(node).status() for node in proposal.new_nodes]
-        remaining = without_aliases(proposal, answers)
-        self.warnings += remaining.warnings[len(proposal.warnings) :]
-        return remaining
+        """Drop the addresses that turn out to be aliases of the first node, with a warning for each."""
+        statuses = [self._servers.node(node).status() for node in proposal.new_nodes]
+        updated = without_aliases(proposal, statuses)
+        self.warnings += updated.warnings[len(proposal.warnings) :]
+        return updated
 
 
 def _as_leader(node: NodeStatus) -> Leader:
@@ -290,23 +301,23 @@ def join_nodes(
     retry: RestoreRetryPolicy,
     state_size: int,
 ) -> tuple[NodeStatus, ...]:
-    """Returns the state of each node when all are unsealed, or when the time is over.
+    """Join `nodes` to the leader and unseal them. Returns their statuses on success or timeout.
 
     Args:
-        nodes: they may have begun to join by their own `retry_join`.
-        leader_addresses: where they may reach the leader. They are tried in turn.
-        keys: the backup's unseal keys. None with an automatic seal.
-        context: of the run.
+        nodes: the new nodes. They may already be joining through their own `retry_join`.
+        leader_addresses: the leader's addresses, which are tried in turn.
+        keys: the backup's unseal keys. Empty with an automatic seal.
+        context: the run's context.
         retry: how long to try.
         state_size: the bytes that each node must fetch from the leader.
     """
     clock, cancellation, reporter, _ = context
     joiners = [_Joiner(node, leader_addresses, keys, context, retry) for node in nodes]
-    until = clock.monotonic() + retry.joining(state_size, automatic=not keys)
+    deadline = clock.monotonic() + retry.joining(state_size, automatic=not keys)
     while True:
-        seen = tuple(joiner.advance() for joiner in joiners)
-        if all(status.is_unsealed for status in seen) or clock.monotonic() >= until:
-            return seen
+        statuses = tuple(joiner.advance() for joiner in joiners)
+        if all(status.is_unsealed for status in statuses) or clock.monotonic() >= deadline:
+            return statuses
         reporter.waiting("the other nodes to join")
         cancellation.wait(min(retry.pause, MAX_POLL_INTERVAL))
 
@@ -332,13 +343,13 @@ class _Joiner:
         self._refusal = ""
 
     def advance(self) -> NodeStatus:
-        """Take the next step if it is due. Returns the state before it, with the node's last refusal."""
+        """Take the next step if it is due. Returns the status before it, with the last error appended."""
         clock, cancellation, _, _ = self._context
         status = self._node.status()
         if status.is_unsealed:
             return status
         if clock.monotonic() >= self._next_attempt.get(status.state, 0.0):
-            pauses = _PAUSES_FOR_A_STEP
+            delays = _PAUSES_FOR_A_STEP
             try:
                 with cancellation.closing(self._node.interrupt):
                     cancellation.raise_if_cancelled()
@@ -346,17 +357,19 @@ class _Joiner:
                 self._refusal = ""
             # For a moment, a node with `retry_join` still has a challenge for the throwaway keys.
             except (KeysRefusedError, RestoreRefusedError, LeaderLostError, ServerUntrustedError) as error:
-                self._refusal, pauses = error.summary, 1
-            self._next_attempt[status.state] = clock.monotonic() + pauses * self._pause
-        return replace(status, description="; ".join(filter(None, (status.description, self._refusal))))
+                self._refusal = error.summary
+                delays = 1
+            self._next_attempt[status.state] = clock.monotonic() + delays * self._pause
+        description = "; ".join(filter(None, (status.description, self._refusal)))
+        return replace(status, description=description)
 
     def _step(self, status: NodeStatus) -> None:
-        is_first = status.state not in self._next_attempt
+        is_first_attempt = status.state not in self._next_attempt
         if status.state is NodeState.NOT_INITIALISED:
-            if is_first:
+            if is_first_attempt:
                 self._context.reporter.report(f"joining {status.name} to the cluster")
             self._node.join(next(self._leader_addresses))
         elif status.state is NodeState.SEALED and self._keys:
-            if is_first:
+            if is_first_attempt:
                 self._context.reporter.report(Detail(f"unsealing {status.name}"))
             self._node.unseal(self._keys)

@@ -1,4 +1,4 @@
-"""Looks for another backup of the cluster that fits a server's data better than the restored one."""
+"""Searches for another backup of the cluster that matches a server's data better than the restored one."""
 
 from __future__ import annotations
 
@@ -19,21 +19,21 @@ from bao_backup.flows.storage.read import Readable, read_receipt
 
 
 class Rival(NamedTuple):
-    """A neighbour that fits better, and its comparison with the server and the backup."""
+    """A neighbouring backup that matches the server better, and the comparison that shows it."""
 
     key: str
     comparison: RecordComparison
 
 
 class Neighbours:
-    """The backups beside a restored one.
+    """The backups taken just before and after a restored one.
 
     Args:
-        store: where they are. A file has no neighbours.
-        key: of the restored backup.
+        store: the store that holds them. A file has no neighbours.
+        key: the restored backup's key.
         former: the key of the safety backup, which is compared anyway. May be empty.
-        until: the time of the restore. A later backup has the writes of clients since, and is left out.
-        identities: decrypt the encrypted ones.
+        until: the time of the restore. Later backups are skipped: they contain clients' writes since then.
+        identities: the private keys that decrypt encrypted backups.
 
     Attributes:
         warnings: which neighbours the last search could not compare.
@@ -50,10 +50,12 @@ class Neighbours:
         self.warnings: list[str] = []
 
     def find_rival(self, compare: Callable[[StoredSnapshot], RecordComparison]) -> Rival | None:
-        """Compare outwards from the backup, in both directions, until the rest is ruled out.
+        """Return a neighbour that matches the server better than the restored backup, or None.
+
+        Searches outwards from the backup in both directions, until the remaining neighbours are ruled out.
 
         Args:
-            compare: compares the server with the backup and this neighbour. Its errors of the server pass.
+            compare: compares the server with the backup and one neighbour. Server errors propagate.
         """
         self.warnings = []
         for side in self._sides():
@@ -65,10 +67,10 @@ class Neighbours:
                 except (StorageError, VerificationError, IdentityError) as error:
                     self.warnings.append(f"not compared with the backup {backup.key}: {error.why}")
                     continue
-                found = likeness(comparison)
-                if found in {Likeness.CERTAIN, Likeness.CLOSER}:
+                similarity = likeness(comparison)
+                if similarity in {Likeness.CERTAIN, Likeness.CLOSER}:
                     return Rival(backup.key, comparison)
-                if found is Likeness.RULED_OUT or not comparison.backup_differences:
+                if similarity is Likeness.RULED_OUT or not comparison.backup_differences:
                     break
         return None
 
@@ -83,23 +85,24 @@ class Neighbours:
             return ()
 
     def _candidates(self, side: list[StoredBackup]) -> Iterator[StoredBackup]:
-        earlier = (
+        """Yield up to MAX_NEIGHBOURS backups of `side` that predate the restore. Warns if there are more."""
+        before_restore = (
             backup
             for backup in side
             if backup.key != self._former
             and backup.taken <= self._until
-            # A key has the time of its slot, which may have been filled after the restore.
+            # The key holds the time of the slot, but the backup may have been taken after the restore.
             and time_of(self._store, backup.key, backup.taken) <= self._until
         )
-        for number, backup in enumerate(earlier):
-            if number == MOST_NEIGHBOURS:
+        for index, backup in enumerate(before_restore):
+            if index == MOST_NEIGHBOURS:
                 self.warnings.append(f"not compared with {backup.key} or more distant backups")
                 return
             yield backup
 
 
 def time_of(store: Readable, key: str, default: datetime) -> datetime:
-    """When a backup was taken, by its receipt. `default` if no receipt says so."""
+    """Return when a backup was taken according to its receipt, or `default` if that is unavailable."""
     try:
         return read_receipt(store, key).taken or default
     except (StorageError, VerificationError):

@@ -1,4 +1,4 @@
-"""Foresees that the first backup after a restore will have shrunk, and tells that backup's run why."""
+"""Predicts whether the first backup after a restore will shrink, and records the cause for its run."""
 
 from __future__ import annotations
 
@@ -31,27 +31,28 @@ class NewestBackup(NamedTuple):
     receipt: Receipt
 
     def undone_by(self, proposal: Proposal, percent: int) -> tuple[AreaChange, ...]:
-        """The areas of which the restore takes away more than `percent`."""
-        before, after = self.receipt, proposal.contents.inventory
-        at_once = lost_areas(before.inventory, after, percent)
-        return outermost((*at_once, *lost_since(before.peaks, after, percent)))
+        """Return the areas that would lose more than `percent` of their records in the restore."""
+        restored = proposal.contents.inventory
+        since_newest = lost_areas(self.receipt.inventory, restored, percent)
+        since_peaks = lost_since(self.receipt.peaks, restored, percent)
+        return outermost((*since_newest, *since_peaks))
 
 
 def find_newest_backup(store: Store, prefix: str) -> NewestBackup | None:
-    """The cluster's newest good backup. Raises StorageError and VerificationError."""
+    """Return the cluster's newest good backup, or None. Raises StorageError and VerificationError."""
     newest = next(good_backups(catalogue(store.list(prefix), prefix)), None)
     return NewestBackup(newest, read_receipt(store, newest.key)) if newest else None
 
 
 def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str:
-    """The warning that the next backup will have shrunk. Empty if it will not."""
+    """Return a warning if the restore will make the next backup shrink by over `percent`, or else ""."""
     areas = newest.undone_by(proposal, percent)
     if not areas:
         return ""
     name = short_name(newest.backup.key)
     lost = count_in_words(sum(area.lost for area in areas), "record")
-    is_elsewhere = is_from_other_servers(newest.receipt.snapshot.servers, proposal.members)
-    condition = ", if that is taken from these servers" if is_elsewhere else ""
+    from_other_servers = is_from_other_servers(newest.receipt.snapshot.servers, proposal.members)
+    condition = ", if that is taken from these servers" if from_other_servers else ""
     return (
         f"the restored data lacks {lost} that the newest backup {name} holds, "
         f"so expect the finding InventoryDropped with the cluster's next backup{condition}; "
@@ -62,9 +63,9 @@ def forecast_loss(newest: NewestBackup, proposal: Proposal, percent: int) -> str
 def record_restore(
     store: Store, newest: NewestBackup, proposal: Proposal, now: datetime, signing_key: SigningKey | None
 ) -> None:
-    """Write beside the newest backup what the restore took away, if anything. Raises StorageError."""
-    areas = newest.undone_by(proposal, 0)  # the run knows its own limit
-    # The way back from an earlier restore takes nothing away, and replaces that one's statement.
+    """Record what the restore removed, in an attestation of the newest backup. Raises StorageError."""
+    areas = newest.undone_by(proposal, 0)  # the next backup's run applies its own threshold
+    # Undoing an earlier restore removes nothing, but must still supersede that restore's attestation.
     if not areas and not named_statements(newest.backup.attestations, {AttestationKind.UNDONE}):
         return
     undone = UndoneBackup(

@@ -44,32 +44,33 @@ def propose(
     safety_place: str,
     cancellation: Cancellation,
 ) -> Proposal:
-    """Make the proposal for a restore, with warnings. Changes nothing.
+    """Check the server against the backup, and return a proposal with warnings. Changes nothing.
 
     Args:
-        settings: the restore.
-        backup: what would be restored.
-        server: what would be overwritten.
-        safety_place: where the server's data would be backed up to first; empty: nowhere.
-        cancellation: ends it.
+        settings: the restore's settings.
+        backup: the verified backup that would be restored.
+        server: the cluster that would be overwritten.
+        safety_location: where the safety backup would be stored. Empty for no safety backup.
+        cancellation: aborts the checks.
 
     Raises SnapshotNewerError, RestoreDeniedError, SafetyBackupError, OtherKeysError, UncertainNodeError,
     LoginError, LeaderError or LeaderLostError.
     """
-    bao, force = server.bao, settings.force
+    bao = server.bao
+    force = settings.force
     leader = server.find_leader()
     seal = bao.seal(leader)
     version = snapshot_version(backup.contents, backup.receipt)
     products = (product_of_backup(backup.contents.inventory, version), leader.product)
     inventory = backup.contents.inventory
-    automatic = inventory.seal is not None and inventory.seal.automatic
+    automatic_seal = inventory.seal is not None and inventory.seal.automatic
     warnings = [
         *backup.warnings,
-        *compare_clusters(backup.receipt, leader, own=backup.own, force=force, automatic=automatic),
+        *compare_clusters(backup.receipt, leader, own=backup.own, force=force, automatic=automatic_seal),
         *compare_versions(backup.location, version, leader.version, force=force, products=products),
     ]
     server.login.ensure(leader)
-    paths = tuple({restore_path(force=force): None, SNAPSHOT_PATH: None, MARKER_PATH: None})
+    paths = tuple(dict.fromkeys((restore_path(force=force), SNAPSHOT_PATH, MARKER_PATH)))
     capabilities = bao.capabilities(leader, paths)
     warnings += check_may_restore(capabilities, leader, force=force)
     leader = find_receiver(bao, leader, follow=settings.follow_leader)
@@ -77,8 +78,8 @@ def propose(
     if not sample.led_by(leader):
         raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
     nodes = sample.nodes
-    decision = decide_safety(capabilities, nodes, leader, wanted=bool(safety_place))
-    warnings += decision.warnings
+    safety_decision = decide_safety(capabilities, nodes, leader, wanted=bool(safety_place))
+    warnings += safety_decision.warnings
     may_read = may(capabilities, SNAPSHOT_PATH, "read")
     keys = ServerKeys() if may_read is False else _read_keys(bao, leader, cancellation, force=force)
     accepted = settings.accept_other_keys
@@ -93,8 +94,11 @@ def propose(
         )
     warnings += foreseen_doubts(may_read=may_read, may_mark=may(capabilities, MARKER_PATH, "update"))
     members = bao.members(leader) or keys.members or None
-    # Without force, other nodes' data gets in only by a shared automatic seal, or into a restored copy.
-    may_accept = force or automatic or (backup.receipt is not None and not is_foreign(backup.receipt, leader))
+    # Without force, a server accepts other nodes' data only if they share an automatic seal, or it is a
+    # restored copy of them.
+    may_accept = (
+        force or automatic_seal or (backup.receipt is not None and not is_foreign(backup.receipt, leader))
+    )
     of_other_nodes = may_accept and may_be_of_other_nodes(
         backup.contents, backup.receipt, leader, members, keys.generation
     )
@@ -117,13 +121,16 @@ def propose(
         members=members,
         of_other_nodes=of_other_nodes,
         server_keys=keys.generation,
-        safety=safety_place if decision.safety is Safety.TAKE else "",
+        safety=safety_place if safety_decision.safety is Safety.TAKE else "",
         warnings=tuple(warnings),
     )
 
 
 def _read_keys(bao: Bao, leader: Leader, cancellation: Cancellation, *, force: bool) -> ServerKeys:
-    """The server's keys. Without force it checks them itself, so a failed read only leaves them unknown."""
+    """Read the server's key generation and seal keys.
+
+    Without force the server checks the keys itself, so a failed read just returns empty values.
+    """
     try:
         return read_server_keys(bao, leader, cancellation)
     except SnapshotError:

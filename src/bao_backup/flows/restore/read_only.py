@@ -1,4 +1,4 @@
-"""The stores of a dry run."""
+"""A read-only wrapper for the stores of a dry run."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from typing import Any, NoReturn, cast
 from bao_backup.core.errors.storage import StorageDeniedError
 from bao_backup.ports import Store
 
-#: What a dry run may use. `now` is not among them: it may write an object to learn the store's time.
+#: The members that a dry run may use. Excludes `now`, which may write an object to get the store's time.
 _READS = frozenset({"location", "conditional", "get", "head", "list", "list_tiers", "describe"})
 
 
@@ -24,5 +24,8 @@ class _ReadOnlyStore:
 
 
 def read_only(store: Store) -> Store:
-    """The store, with each write refused. Even a read would write otherwise: it records damage."""
+    """Wrap `store` so that every write raises StorageDeniedError.
+
+    A dry run needs this because even reading a backup can write: it records any damage that it finds.
+    """
     return cast("Store", _ReadOnlyStore(store))

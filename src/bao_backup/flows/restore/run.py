@@ -1,8 +1,8 @@
-"""Restores one backup into one cluster, in two steps, so that a person can confirm between them.
+"""Restores one backup into one cluster, in two steps, so that the user can confirm between them.
 
-`prove` reads the backup to its end before it contacts the server, checks the server, and proposes.
-`carry_out` backs up the server's data, sends the same object, which is verified again on the way, and finds
-out whether the server applied it. A snapshot is submitted at most once, whatever happens.
+`prepare` verifies the whole backup before it contacts the server, checks the server, and returns a proposal.
+`execute` backs up the server's data, sends the same object while verifying it again, and checks whether the
+server applied it. A snapshot is submitted at most once, whatever happens.
 """
 
 from __future__ import annotations
@@ -56,20 +56,20 @@ from bao_backup.ports import Bao, Store
 
 
 class RestoreFlow:
-    """One restore: `with RestoreFlow(...) as flow: flow.carry_out(flow.prove())`.
+    """One restore: `with RestoreFlow(...) as flow: flow.execute(flow.prepare())`.
 
     Args:
-        settings: the backup and the cluster.
-        bao: the cluster that is overwritten.
+        settings: the restore's settings.
+        bao: the client of the cluster that is overwritten.
         source: the store of `settings.source`, or the file `settings.choice.file`.
-        safety: the store of `settings.safety`, where there is one.
-        context: of the run. Its cancellation ends the run, after the submission with RestoreUnknownError.
-        retry: how often and how long to try.
+        safety: the store of `settings.safety`, if there is one.
+        context: the run's context. Cancelling it after the submission raises RestoreUnknownError.
+        retry: how often and how long to retry.
         signing_key: signs the safety backup.
-        trusted: with any key here, only a backup that one of them signed is restored.
-        copies: the backup as the lookup among several targets found it.
-        lookup_warnings: those of that lookup, which adds more while the copies are read.
-        advice: words the next steps.
+        trusted: if not empty, only a backup signed by one of these keys is restored.
+        copies: the copies of the backup that the lookup across targets found.
+        lookup_warnings: warnings from that lookup. The sequence grows while the copies are read.
+        advice: formats the hints in errors.
     """
 
     #: The size of the blocks in which the sent data is compared with the verified data.
@@ -111,7 +111,7 @@ class RestoreFlow:
         self._doing = f"restore {settings.namespace}/{settings.name}"
         self._started = context.clock.now()
         self._warnings: tuple[str, ...] = ()
-        #: Of a cluster whose nodes may need a restart. Read first: the restore may end the login.
+        #: Set if nodes may need a restart. Read in advance, since the restore may invalidate the token.
         self._membership: Membership | None = None
         #: The key or the file of the backup, when it is known.
         self.key = settings.choice.key or settings.choice.file
@@ -119,8 +119,8 @@ class RestoreFlow:
     @property
     def warnings(self) -> tuple[str, ...]:
         """The warnings so far."""
-        of_backup = (*self._lookup_warnings, *self._source.warnings)
-        return tuple(dict.fromkeys((*of_backup, *self._warnings, *self._safety.warnings)))
+        backup_warnings = (*self._lookup_warnings, *self._source.warnings)
+        return tuple(dict.fromkeys((*backup_warnings, *self._warnings, *self._safety.warnings)))
 
     @property
     def safety_key(self) -> str:
@@ -141,10 +141,10 @@ class RestoreFlow:
         self.release()
 
     def release(self) -> None:
-        """Revoke the login. A failure is a warning."""
-        why = self._server.login.release(may_be_gone=self.submitted)
-        if why:
-            self._warn((f"the login token was not revoked: {why}",))
+        """Revoke the login token. A failure only adds a warning."""
+        failure = self._server.login.release(may_be_gone=self.submitted)
+        if failure:
+            self._warn((f"the login token was not revoked: {failure}",))
 
     # --- the first step -----------------------------------------------------------------------
 
@@ -158,50 +158,58 @@ class RestoreFlow:
         if self._safety.is_incomplete:
             raise ConfigurationError(self._doing, "the safety backup's location and store do not match")
         clock = self._context.clock
-        begun = clock.monotonic()
+        started = clock.monotonic()
         backup = self._source.prove()
-        took = clock.monotonic() - begun
+        reading_seconds = clock.monotonic() - started
         self.key = backup.stored.key
-        place, cancellation = self._safety.place, self._context.cancellation
+        safety_location = self._safety.place
+        cancellation = self._context.cancellation
 
         def check_server() -> Proposal:
-            proposal = propose(self._settings, backup, self._server, place, cancellation)
-            restarts = standbys_serve_reads(proposal.leader) or proposal.of_other_nodes
-            if restarts and len(proposal.members or ()) != 1:
+            proposal = propose(self._settings, backup, self._server, safety_location, cancellation)
+            may_need_restart = standbys_serve_reads(proposal.leader) or proposal.of_other_nodes
+            if may_need_restart and len(proposal.members or ()) != 1:
                 self._membership = read_membership(self._server.bao, proposal.leader, cancellation)
             return proposal
 
         proposal = self._server.retry(check_server)
-        others = self._source.check_clusters(backup, proposal.leader.cluster_id)
+        cluster_warnings = self._source.check_clusters(backup, proposal.leader.cluster_id)
         self._safety.check(proposal)
-        proposal = replace(proposal, warnings=(*proposal.warnings, *others))
+        proposal = replace(proposal, warnings=(*proposal.warnings, *cluster_warnings))
         self._warn(proposal.warnings)
         stale = None if ends_sealed(proposal) else self._find_stale(proposal, proposal.leader, proposal.nodes)
-        # Only the proposal has these: later the server's answer counts.
-        forecasts = (*slow_source(took), *([forecast(stale)] if stale else []))
-        return replace(proposal, stale_standbys=stale, warnings=(*self.warnings, *forecasts))
+        # These predictions go only into the proposal: the result reports what actually happened.
+        predictions = list(slow_source(reading_seconds))
+        if stale:
+            predictions.append(forecast(stale))
+        return replace(proposal, stale_standbys=stale, warnings=(*self.warnings, *predictions))
 
     def _find_stale(
         self, proposal: Proposal, leader: Leader, nodes: tuple[Node, ...]
     ) -> StaleStandbys | None:
-        """The nodes that need a restart. Warns instead if it is unknown whether there are any."""
-        known, settings, bao = self._membership, self._settings, self._server.bao
-        if known is None:
+        """Return the nodes that need a restart, or None. Adds a warning if there may be unknown ones."""
+        membership = self._membership
+        if membership is None:
             return None
+        bao = self._server.bao
         if proposal.of_other_nodes:
-            (found, last), unknown = find_every_node(bao, leader, nodes, known), IF_SEVERAL
+            standbys, leader_node = find_every_node(bao, leader, nodes, membership)
+            generic_hint = IF_SEVERAL
         else:
-            found, last, unknown = find_stale(bao, leader, nodes, known), None, IF_ANY
-        if not found:
-            self._warn(() if known.members else (unknown,))
+            standbys = find_stale(bao, leader, nodes, membership)
+            leader_node = None
+            generic_hint = IF_ANY
+        if not standbys:
+            if not membership.members:
+                self._warn((generic_hint,))
             return None
-        of_job = settings.namespace if settings.restore else ""
+        job_namespace = self._settings.namespace if self._settings.restore else ""
         return StaleStandbys(
-            nodes=found,
-            more=0 if known.members else None,
+            nodes=standbys,
+            more=0 if membership.members else None,
             unseal_with=unseal_with(proposal),
-            namespace=namespace_of_servers([node.address for node in nodes], of_job),
-            leader=last,
+            namespace=namespace_of_servers([node.address for node in nodes], job_namespace),
+            leader=leader_node,
             product=proposal.leader.product,
         )
 
@@ -220,20 +228,20 @@ class RestoreFlow:
         if proposal.safety and not self.safety_key:
             self._safety.take(proposal)
         before = self._safety.snapshot()
-        longest = self._server.retry_policy.settling(proposal.contents.meta.size)
+        timeout = self._server.retry_policy.settling(proposal.contents.meta.size)
         now = self._context.clock.now()
         neighbours = Neighbours(
             self._source.store, proposal.stored.key, self.safety_key, now, self._context.identities
         )
         try:
-            submitted = self._submission.submit(proposal, watch_seconds=longest)
+            submitted = self._submission.submit(proposal, watch_seconds=timeout)
         except StoredDiffersError as error:
             raise self._source.explain(error) from error
         except RestoreRefusedError as error:
             raise explain_refusal(error, proposal.contents.inventory) from error.__cause__
         backup = StoredSnapshot(self._source.store, proposal.stored, self._context.identities)
         try:
-            found = watch_until_known(
+            outcome = watch_until_known(
                 f"restore {proposal.location} to {submitted.leader.address}",
                 submitted,
                 EvidenceGatherer(
@@ -246,25 +254,27 @@ class RestoreFlow:
                 ),
                 self._server,
                 self._context,
-                longest=longest,
+                longest=timeout,
             )
         except RestoreSealedError:
             self._server.login.forget()
             raise
         except RestoreUnknownError:
-            # No later check shows a former TLS key before a node is cut off.
+            # Warn now: no later check can detect an old Raft TLS key until a node is cut off.
             if (stale := proposal.stale_standbys) and stale.leader:
                 self._warn((f"if the server has the backup: {forecast(stale)}",))
             raise
-        self._warn(doubts(found.evidence))
-        return self._done(proposal, found)
+        self._warn(doubts(outcome.evidence))
+        return self._done(proposal, outcome)
 
     def _done(self, proposal: Proposal, found: RestoreFinding) -> CompletedRestore:
+        """Revoke the login token, and build the result of a successful restore."""
         leader = found.sample.leader or found.sample.elsewhere
-        assert leader is not None  # noqa: S101 - a settled one
+        assert leader is not None  # noqa: S101 - the cluster has settled
         self._warn(absent_nodes(found.sample.nodes))
         self.release()
-        contents, seal = proposal.contents, seal_afterwards(proposal)
+        contents = proposal.contents
+        seal = seal_afterwards(proposal)
         stale = self._find_stale(proposal, leader, found.sample.nodes)
         return CompletedRestore(
             namespace=self._settings.namespace,

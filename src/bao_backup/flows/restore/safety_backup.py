@@ -32,8 +32,8 @@ class SafetyBackup:
     """One backup of the class `pre-restore`, which retention neither counts nor drops.
 
     Attributes:
-        key: of the backup, as soon as it is proven; empty before.
-        warnings: warnings for people.
+        key: the backup's key once it is stored. Empty until then.
+        warnings: warnings for the user.
     """
 
     def __init__(
@@ -50,7 +50,7 @@ class SafetyBackup:
         self._server = server
         self._context = context
         self._signing_key = signing_key
-        #: The recipients for a target that names none, once `check` has found them.
+        #: The encryption recipients for a target that names none. Set by `resolve_recipients`.
         self._recipients: tuple[str, ...] = ()
         self.key = ""
         self.warnings: tuple[str, ...] = ()
@@ -62,13 +62,13 @@ class SafetyBackup:
 
     @property
     def place(self) -> str:
-        """The location, for people: "s3://bucket/prefix". Empty if there is no safety backup."""
+        """The location, for display: "s3://bucket/prefix". Empty if there is no safety backup."""
         if self._settings.safety is None or self._store is None:
             return ""
         return f"{self._store.location}/{self._settings.safety.prefix}"
 
     def snapshot(self) -> StoredSnapshot | None:
-        """The data from before the restore, for comparisons. None if it was not backed up.
+        """Return the safety backup for comparisons, or None if there is none or it cannot be decrypted.
 
         Raises StorageError.
         """
@@ -85,22 +85,28 @@ class SafetyBackup:
         return before
 
     def check(self, proposal: Proposal) -> None:
-        """Find out whom it is encrypted to. Changes nothing. Raises SafetyBackupError if that is unknown."""
-        place, store = self._settings.safety, self._store
-        if not proposal.safety or place is None or store is None or place.target.recipients:
+        """Determine the encryption recipients, if the target names none. Writes nothing.
+
+        Raises SafetyBackupError if they cannot be determined.
+        """
+        location = self._settings.safety
+        store = self._store
+        if not proposal.safety or location is None or store is None or location.target.recipients:
             return
         try:
-            self._recipients = self._recipients_there(store, proposal, place)
+            self._recipients = self._recipients_there(store, proposal, location)
         except StorageError as error:
             raise SafetyBackupError(_doing(proposal), str(error)) from error
 
     def take(self, proposal: Proposal) -> None:
-        """Take it. Raises SafetyBackupError if that fails, InterruptedRunError if the run must end.
+        """Take the safety backup.
 
-        Raises RestoreUnknownError if it exists: another start of this run made it, and may have sent the
+        Raises SafetyBackupError on failure, and InterruptedRunError on cancellation. Raises
+        RestoreUnknownError if it already exists: another start of this run created it, and may have sent the
         snapshot.
         """
-        store, policy = self._store, self._server.retry_policy
+        store = self._store
+        policy = self._server.retry_policy
         if store is None:
             raise InternalError("take a safety backup", "there is no store for it")
         self._context.reporter.report("backing up the old data")
@@ -115,15 +121,15 @@ class SafetyBackup:
             retry=RetryPolicy(attempts=policy.attempts, pause=policy.pause),
         )
         try:
-            taken = flow.take()
-            self.key = taken.receipt.key
+            result = flow.take()
+            self.key = result.receipt.key
         except (InterruptedRunError, InternalError):
             raise
         except BaoBackupError as error:
             raise SafetyBackupError(_doing(proposal), str(error)) from error
         finally:
             self.warnings += tuple(f"safety backup: {warning}" for warning in flow.warnings)
-        if taken.found:
+        if result.found:
             why = (
                 f"another start of this run took the safety backup {self.key}, and may have sent the snapshot"
             )
@@ -131,17 +137,19 @@ class SafetyBackup:
         self._context.reporter.report(f"the safety backup is {self.key}")
 
     def _recipients_there(self, store: Store, proposal: Proposal, place: BackupLocation) -> tuple[str, ...]:
-        """Those of the restored backup: a URL does not say that its target encrypts.
+        """Return the recipients of the restored backup for reuse, or () to store plaintext.
 
-        Raises SafetyBackupError if the backup or the target is encrypted, and no recipients are proven.
+        A target given as a URL does not say whether it encrypts. Raises SafetyBackupError if the backup or
+        the target is encrypted, and no recipients can be verified.
         """
         why = "the backups there are encrypted, and the recipients for the safety backup are unknown"
         if place == self._settings.source and is_encrypted(proposal.stored.key):
             if recipients := proven_recipients(proposal.receipt, self._context.identities):
                 return recipients
-        elif self._settings.uid:  # a document says what it wants
-            with suppress(StorageError):  # the listing serves only a warning
-                self.warnings += (_IN_PLAINTEXT,) if seems_encrypted(store, place.prefix) else ()
+        elif self._settings.uid:  # a document without recipients means plaintext
+            with suppress(StorageError):  # the listing is only needed for a warning
+                if seems_encrypted(store, place.prefix):
+                    self.warnings += (_IN_PLAINTEXT,)
             return ()
         elif proposal.encrypted:
             why = (
@@ -154,15 +162,15 @@ class SafetyBackup:
         raise SafetyBackupError(f"back up the old data to {self.place}", why, hint=hint)
 
     def _run_settings(self, proposal: Proposal, now: datetime) -> RunSettings:
-        """The safety backup as a run of its own."""
+        """Build the settings of the backup run that takes the safety backup."""
         settings = self._settings
-        # Each restore by command is a new one, even within the same second.
+        # Each restore by command gets a new key, even within the same second.
         moment = settings.accepted or now
         taken = moment.replace(microsecond=0)
-        # A document's restore is always the same one, even if "latest" is another backup at a second start.
-        what = "" if settings.accepted is not None else proposal.stored.key
-        which = f"{settings.uid}/{settings.restore}/{what}/{moment.isoformat()}"
-        digits = short_id(which, taken, 1)
+        # A document's restore keeps its key, even if "latest" is another backup at a second start.
+        restored_key = "" if settings.accepted is not None else proposal.stored.key
+        seed = f"{settings.uid}/{settings.restore}/{restored_key}/{moment.isoformat()}"
+        backup_id = short_id(seed, taken, 1)
         if settings.safety is None:
             raise InternalError("take a safety backup", "it has no location")
         target = settings.safety.target
@@ -174,7 +182,7 @@ class SafetyBackup:
             bao=settings.bao,
             target=target,
             credentials=settings.safety.credentials,
-            key=backup_key(settings.safety.prefix, taken, digits, PRE_RESTORE_KIND),
+            key=backup_key(settings.safety.prefix, taken, backup_id, PRE_RESTORE_KIND),
             trigger=Trigger.PRE_RESTORE,
         )
 

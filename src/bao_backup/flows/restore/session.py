@@ -1,6 +1,7 @@
-"""Tracks the leader of the cluster during a restore, and finds it again when it changes.
+"""A restore's session with the cluster: its retry policy, current leader and login.
 
-The login of a restore: shared by all steps, renewed if necessary, and revoked at the end.
+The leader is found again when it changes. The login is shared by all steps, repeated if necessary, and
+revoked at the end.
 """
 
 from __future__ import annotations
@@ -23,16 +24,17 @@ from bao_backup.ports import Bao
 T = TypeVar("T")
 GIB = 1024**3
 
-#: A step needs at most so many uses of a token: write a marker, send the snapshot, look the token up.
+#: The most token uses that one step needs: write a marker, send the snapshot, look the token up.
 LEAST_USES = 3
 
 
 class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     """How often and how long a restore retries, in seconds. The run's deadline limits everything."""
 
-    #: New servers get no leader by waiting. But a load balancer may have picked one replaced node.
+    #: Short, since uninitialised servers never elect a leader. But a load balancer may have picked a single
+    #: replaced node.
     uninitialized_wait: float = 10.0
-    #: For each step before the submission.
+    #: The maximum number of attempts for each step before the submission.
     attempts: int = 3
     #: The time to wait for a settled leader after the submission: a minimum, and more for each GiB of the
     #: state. A slow disk needs much more than the idle machine of docs/explanation/benchmarks.md.
@@ -44,12 +46,12 @@ class RestoreRetryPolicy(LeaderRetryPolicy, frozen=True, kw_only=True):
     automatic_join_wait: float = 15.0
 
     def joining(self, size: int, *, automatic: bool) -> float:
-        """The time to wait for new nodes to join, from the size of the snapshot's state in bytes."""
-        least = self.automatic_join_wait if automatic else self.join_wait
-        return least + self.settle_wait_per_gib * size / GIB
+        """Return the seconds to wait for new nodes to join, for a snapshot state of `size` bytes."""
+        base = self.automatic_join_wait if automatic else self.join_wait
+        return base + self.settle_wait_per_gib * size / GIB
 
     def settling(self, size: int) -> float:
-        """The time to wait for a settled leader, from the size of the snapshot's state in bytes."""
+        """Return the seconds to wait for a settled leader, for a snapshot state of `size` bytes."""
         return self.settle_wait + self.settle_wait_per_gib * (size // GIB)
 
 
@@ -70,9 +72,9 @@ class RestoreServer:
         self._leader: Leader | None = None
 
     def find_leader(self) -> Leader:
-        """Wait for a leader. If a person must act, the LeaderError says what to do."""
+        """Wait for a leader. If the user must act, the LeaderError's hint says how."""
         policy = self.retry_policy
-        if self._leader is not None:  # then the addresses are right, and the cluster exists
+        if self._leader is not None:  # a leader was seen, so the addresses are right and the cluster exists
             policy = replace(policy, refused_wait=inf, uninitialized_wait=inf)
         try:
             leader = wait_for_leader(self.bao, self._context, policy, advise=self._advise, known=self._leader)
@@ -82,17 +84,17 @@ class RestoreServer:
         return leader
 
     def _advise(self, error: LeaderError) -> str:
-        """What a person must do. For new servers, that is another restore."""
+        """Return the error's hint, or for uninitialised servers a hint to restore with --init."""
         if self._leader is None and error.uninitialized:
             return no_leader_error(self.bao.nodes(), error).hint
         return error.hint
 
     def sample(self) -> HealthSample:
-        """The state of each node now."""
+        """Fetch the current state of every node."""
         return HealthSample(nodes=self.bao.nodes())
 
     def retry(self, act: Callable[[], T]) -> T:
-        """Return the result of `act`. Call it again if the leader was lost: it must not change anything."""
+        """Call `operation`, and retry if the leader was lost. It must be safe to repeat."""
         attempts = 1
         while True:
             try:
@@ -123,8 +125,8 @@ class RestoreLogin:
         """
         if self._logged_in:
             facts = self._bao.login_facts(leader)
-            spent = facts.uses_left is not None and facts.uses_left < LEAST_USES
-            if facts.known is not False and not spent:
+            nearly_used_up = facts.uses_left is not None and facts.uses_left < LEAST_USES
+            if facts.known is not False and not nearly_used_up:
                 return
         self._bao.login(leader)
         self._logged_in = True
@@ -134,10 +136,10 @@ class RestoreLogin:
         self._logged_in = False
 
     def release(self, *, may_be_gone: bool) -> str:
-        """Revoke the token. Returns the reason of a failure, or "".
+        """Revoke the token. Returns the reason if that fails, or else "".
 
         Args:
-            may_be_gone: a snapshot was sent. Then an unknown token is not a failure.
+            may_be_gone: whether a snapshot was sent. If so, an unknown token is not a failure.
         """
         if not self._logged_in:
             return ""

@@ -72,7 +72,7 @@ class ProvenBackup(Value, frozen=True, kw_only=True):
     """A completely read object that matches its receipt and the expected values."""
 
     stored: Stored
-    #: For people: "s3://bucket/key".
+    #: For display: "s3://bucket/key".
     location: str
     contents: Contents
     #: None for a file, and for a backup without a receipt.
@@ -89,13 +89,13 @@ class BackupSource:
     """Finds, verifies and streams the selected backup.
 
     Args:
-        settings: the selection.
-        source: where it is: the store of `settings.source`, or the file `settings.choice.file`.
-        context: of the run.
-        trusted: with any key here, only a backup that one of them signed counts.
+        settings: the restore's settings, which select the backup.
+        source: the store of `settings.source`, or the file `settings.choice.file`.
+        context: the run's context.
+        trusted: if not empty, only a backup signed by one of these keys is accepted.
         signing_key: signs a record of damage.
-        copies: the backup as the lookup among several targets found it, in place of a search in `source`.
-        advice: words the next steps.
+        copies: the copies that the lookup across targets found. If set, `source` is not searched.
+        advice: formats the hints in errors.
         block: the size of the blocks in which the two readings are compared, in bytes.
     """
 
@@ -128,12 +128,12 @@ class BackupSource:
 
     @property
     def store(self) -> Readable:
-        """Where the backup is read. After `prove`, that is the target of the copy that was whole."""
+        """The store to read the backup from. After `verify`, the one whose copy was intact."""
         return self._source
 
     @property
     def warnings(self) -> tuple[str, ...]:
-        """The warnings so far, also if `prove` failed."""
+        """The warnings so far, even if `verify` failed."""
         return tuple(self._warnings)
 
     def prove(self) -> ProvenBackup:
@@ -144,56 +144,60 @@ class BackupSource:
         """
         check_backup_choice(self._settings)
         source, contents = read_any([self._copies] if self._copies else [], self._read)
-        stored, receipt = source.stored, source.receipt
-        key, location = stored.key, self._location(stored.key)
+        stored = source.stored
+        receipt = source.receipt
+        key = stored.key
+        location = self._location(key)
         check_expected(location, self._settings.choice, contents, receipt)
-        place = self._settings.source
-        own = place is not None and is_in_folder(key, place.prefix)
+        folder = self._settings.source
+        in_own_folder = folder is not None and is_in_folder(key, folder.prefix)
         return ProvenBackup(
             stored=stored,
             location=location,
             contents=contents,
             receipt=receipt,
-            own=own,
+            own=in_own_folder,
             encrypted=needs_identity(source.store, key, self._context.identities),
             warnings=tuple(self._warnings),
         )
 
     def check_clusters(self, backup: ProvenBackup, cluster_id: str) -> tuple[str, ...]:
-        """Warn if the newest backup is not of this cluster, and an older one is of a third.
+        """Check whether clusters share the folder, if the selected backup is not from `cluster_id`.
 
-        Raise BackupUnexpectedError if an older one is of this cluster.
-
-        Two clusters share the folder then. Where their servers also share an automatic seal, nothing else
-        would keep the data of one from replacing that of the other.
+        Raises BackupUnexpectedError if an older backup is from `cluster_id`, the server's cluster. Returns a
+        warning if one is from a third cluster. If clusters share both a folder and an automatic seal, only
+        this check keeps the data of one from replacing that of the other.
         """
-        choice, place, receipt = self._settings.choice, self._settings.source, backup.receipt
-        if place is None or receipt is None or choice.key or choice.cluster_id:
+        choice = self._settings.choice
+        folder = self._settings.source
+        receipt = backup.receipt
+        if folder is None or receipt is None or choice.key or choice.cluster_id:
             return ()
-        other = receipt.cluster.id
-        if not other or not cluster_id or other == cluster_id:
+        selected_id = receipt.cluster.id
+        if not selected_id or not cluster_id or selected_id == cluster_id:
             return ()
-        third = ""
-        home = self._copies.original.target.store if self._copies else self._source
-        backups = catalogue(home.list(place.prefix), place.prefix)
-        for each in fitting(choice, backups)[:_READ_OF_OTHERS]:
+        warning = ""
+        store = self._copies.original.target.store if self._copies else self._source
+        backups = catalogue(store.list(folder.prefix), folder.prefix)
+        for candidate in fitting(choice, backups)[:_READ_OF_OTHERS]:
             try:
-                found = read_receipt(home, each.key).cluster.id
+                candidate_id = read_receipt(store, candidate.key).cluster.id
             except (ObjectNotFoundError, ObjectArchivedError, VerificationError):
                 continue
-            if found == cluster_id:
+            if candidate_id == cluster_id:
                 raise BackupUnexpectedError(
                     f"restore {backup.location}",
-                    f"the backup is from the cluster {other}, but {each.key} is from this server's cluster"
-                    f" {cluster_id}",
-                    hint=f"restore that one by its key, or accept this one with --expect-cluster-id {other}",
+                    f"the backup is from the cluster {selected_id}, but {candidate.key} is from this"
+                    f" server's cluster {cluster_id}",
+                    hint="restore that one by its key, or accept this one with"
+                    f" --expect-cluster-id {selected_id}",
                 )
-            if found not in {"", other} and not third:
-                third = f"the folder also has backups of the cluster {found}, as {each.key}"
-        return (third,) if third else ()
+            if candidate_id not in {"", selected_id} and not warning:
+                warning = f"the folder also has backups of the cluster {candidate_id}, as {candidate.key}"
+        return (warning,) if warning else ()
 
     def find(self) -> tuple[Stored, str]:
-        """Find the object, and its location for people. Does not read it.
+        """Return the selected object and its display location, without reading it.
 
         Raises ConfigurationError, StorageError, VerificationError.
         """
@@ -205,40 +209,46 @@ class BackupSource:
         return f"{self._source.location}/{key}" if not self._settings.choice.file else key
 
     def _open(self) -> SnapshotSource:
+        """Locate the selected backup and its receipt, and open it for reading."""
         if self._copies is not None:
             self._refuse_unattended(self._copies.fork, self._copies.replacement)
             return self._copies.open(self._open_copy)
-        place = self._settings.source
-        where = self._source.location or self._settings.choice.file
-        with announcing_wait(self._context.reporter, lambda: f"{where} to find the backup"):
+        folder = self._settings.source
+        origin = self._source.location or self._settings.choice.file
+        with announcing_wait(self._context.reporter, lambda: f"{origin} to find the backup"):
             try:
                 key, receipt = self._resolve()
                 stored = self._source.head(key)
             except (ObjectNotFoundError, UntrustedBackupError):  # a missing backup has no signature
-                key = find_twin(self._source, place.prefix, self._settings.choice.key) if place else ""
+                key = find_twin(self._source, folder.prefix, self._settings.choice.key) if folder else ""
                 if not key:
                     raise
-                receipt, stored = self._receipt_of(key), self._source.head(key)
-        recorder = Recorder(place.target if place else None, lambda: self._signing_key)
+                receipt = self._receipt_of(key)
+                stored = self._source.head(key)
+        recorder = Recorder(folder.target if folder else None, lambda: self._signing_key)
         return SnapshotSource(self._source, stored, self._context, receipt, recorder)
 
     def _refuse_unattended(self, fork: Fork | None, replacement: Replacement | None) -> None:
-        """Only a person chooses a side of a fork, or the backup of a new cluster over a fuller one.
+        """Raise if an unattended restore would have to make a choice that needs the user.
 
-        They do so by confirming the warning, or by what they expect of the backup.
+        Only the user may pick a side of a fork, or a new cluster's backup over a fuller one. They do so by
+        confirming the warning, or by setting the expected SHA-256 or cluster id.
         """
-        settings, choice = self._settings, self._settings.choice
+        settings = self._settings
+        choice = settings.choice
         if not (settings.unattended or settings.restore) or choice.sha256:
             return
-        if replacement is not None and not (
-            choice.cluster_id and choice.cluster_id == replacement.cluster_id
-        ):
-            raise replacement.refusal(self._advice)
+        if replacement is not None:
+            is_expected = bool(choice.cluster_id) and choice.cluster_id == replacement.cluster_id
+            if not is_expected:
+                raise replacement.refusal(self._advice)
         if fork is not None:
             raise fork.refusal(self._advice)
 
     def _open_copy(self, copy: Found) -> SnapshotSource:
-        self._source, key = copy.target.store, copy.backup.key
+        """Open one copy of the backup, and switch to its store for all further reads."""
+        self._source = copy.target.store
+        key = copy.backup.key
         if self._settings.choice.key:
             receipt = self._receipt_of(key)
         else:  # the lookup has checked the signature; an archived receipt raises here
@@ -251,7 +261,8 @@ class BackupSource:
         """Verify the object, and store the digests that a second reading is compared with."""
         source = self._open()
         self._context.reporter.report(f"verifying {self._location(source.stored.key)}")
-        blocks, reader = Blocks(self._block), ArchiveReader()
+        blocks = Blocks(self._block)
+        reader = ArchiveReader()
         self._sums = [block.sum for chunk in read_chunks(source, reader) for block in blocks.feed(chunk)]
         self._verified = source
         if source.receipt is not None and self._settings.choice.key:  # only a key selects a damaged backup
@@ -261,7 +272,10 @@ class BackupSource:
         return source, reader.finish()
 
     def _warn_of_damage(self, source: SnapshotSource) -> None:
-        """Whole bytes do not rule out what `prove` or a drill found."""
+        """Add a warning if the backup is marked as damaged.
+
+        Intact bytes do not rule out damage that the `prove` command or a drill found.
+        """
         try:
             damaged = recorded_damage(source)
         except (StorageError, VerificationError) as error:
@@ -273,19 +287,26 @@ class BackupSource:
             )
 
     def explain(self, error: StoredDiffersError) -> ReadingsDifferError:
-        """The error after `again` found other bytes. Raises as `read_chunks` if the object itself is bad."""
-        assert self._verified is not None  # noqa: S101 - `again` follows `prove`
+        """Verify the object once more after `stream_verified` found a mismatch, and return the error.
+
+        If the stored object itself is damaged, raises the errors of `read_chunks` instead.
+        """
+        assert self._verified is not None  # noqa: S101 - `verify` ran first
         read_contents(self._verified)
         return ReadingsDifferError(error.doing, f"{error.why}, but the stored backup is intact")
 
     def again(self, stored: Stored, proven: Contents) -> Generator[bytes, None, None]:
-        """Read the same object again. Each chunk is compared with the verified data before it is yielded.
+        """Stream the object again, checking each block against the first reading before yielding it.
 
-        The comparison uses SHA-256. The archive is not unpacked again. The last chunk is only yielded after
-        the whole object was read. Raises ObjectChangedError, StoredDiffersError, or what ends the run.
+        The check uses SHA-256, without unpacking the archive again. The last chunk is held back until the
+        whole object has been read. Raises ObjectChangedError, StoredDiffersError, or the cancellation's
+        error.
         """
         doing = f"read {stored.key} again"
-        blocks, size, number, last = Blocks(self._block), 0, 0, b""
+        blocks = Blocks(self._block)
+        size = 0
+        block_index = 0
+        held_back = b""
         for chunk in self._unverified(stored, doing):
             self._context.cancellation.raise_if_cancelled()
             size += len(chunk)
@@ -295,23 +316,23 @@ class BackupSource:
                 )
             self._context.reporter.progress(size, proven.size)
             for block in blocks.feed(chunk):
-                if block.sum != self._sums[number]:
-                    end = (number + 1) * self._block
+                if block.sum != self._sums[block_index]:
+                    end = (block_index + 1) * self._block
                     why = f"its SHA-256 up to byte {end} differs from the first reading"
                     raise StoredDiffersError(doing, why)
-                number += 1
-                if last:
-                    yield last
-                last = block.content
+                block_index += 1
+                if held_back:
+                    yield held_back
+                held_back = block.content
         rest = blocks.rest()
         if rest.sum.hex() != proven.sha256:
             raise StoredDiffersError(doing, "its SHA-256 differs from the first reading")
         self._context.cancellation.raise_if_cancelled()
         self._context.reporter.waiting("the server")
-        if last and rest.content:
-            yield last
+        if held_back and rest.content:
+            yield held_back
         self.whole = True
-        yield rest.content or last
+        yield rest.content or held_back
 
     def _unverified(self, stored: Stored, doing: str) -> Iterator[bytes]:
         try:
@@ -321,22 +342,26 @@ class BackupSource:
 
     def _resolve(self) -> tuple[str, Receipt | None]:
         """Find the key of the selected backup, and its receipt."""
-        choice, place = self._settings.choice, self._settings.source
+        choice = self._settings.choice
+        folder = self._settings.source
         if choice.file:
             if self._trusted and not choice.sha256:
                 self._warnings.append("a file has no signature, so the trusted keys were not checked")
             return choice.file, None
-        assert place is not None  # noqa: S101 - check_backup_choice saw to it
+        assert folder is not None  # noqa: S101 - ensured by check_backup_choice
         if choice.key:
-            if not fits_target(choice.key, place.prefix, place.target):
-                raise other_store_error(choice.key, place.prefix, place.target)
+            if not fits_target(choice.key, folder.prefix, folder.target):
+                raise other_store_error(choice.key, folder.prefix, folder.target)
             reporter = self._context.reporter
-            key = complete_key(self._source, place.prefix, choice.key, self._trusted, reporter)
+            key = complete_key(self._source, folder.prefix, choice.key, self._trusted, reporter)
             return key, self._receipt_of(key)
-        return self._newest(place)
+        return self._newest(folder)
 
     def _receipt_of(self, key: str) -> Receipt | None:
-        """The receipt of a backup that a person selected by key. None if it cannot be had."""
+        """Read the receipt of a backup selected by key. Returns None if it is missing or unusable.
+
+        With trusted keys, a signed receipt is required.
+        """
         if self._trusted:
             return self._signed_receipt(key)
         try:
@@ -351,7 +376,7 @@ class BackupSource:
             return None
 
     def _signed_receipt(self, key: str) -> Receipt:
-        """The backup's signed receipt. Raises UntrustedBackupError if no trusted key signed it."""
+        """Read the backup's receipt. Raises UntrustedBackupError unless a trusted key signed it."""
         doing = f"check the signature of {key}"
         try:
             receipt = read_receipt(self._source, key)
@@ -366,36 +391,37 @@ class BackupSource:
         return receipt
 
     def _newest(self, place: BackupLocation) -> tuple[str, Receipt]:
-        """The newest backup that matches the settings, and its receipt.
+        """Return the key and receipt of the newest backup that matches the settings.
 
         Backups with a damaged or untrusted receipt are skipped with a warning.
         """
-        choice, damaged = self._settings.choice, list[BaoBackupError]()
+        choice = self._settings.choice
+        receipt_errors: list[BaoBackupError] = []
         backups = catalogue(self._source.list(place.prefix), place.prefix)
         if not backups and (nearby := describe_nearby(self._source, place.prefix)):
             doing = f"find the newest good backup below {place.prefix}/"
             raise ObjectNotFoundError(doing, "there is no backup in this folder", hint=nearby)
         newest_first = candidates(choice, place.prefix, backups)
-        for backup, read in native_first(self._source, newest_first, self._warnings.append):
+        for backup, receipt_or_error in native_first(self._source, newest_first, self._warnings.append):
             try:
-                if self._trusted and isinstance(read, BaoBackupError):
-                    receipt = self._signed_receipt(backup.key)  # it words the error as one of trust
+                if self._trusted and isinstance(receipt_or_error, BaoBackupError):
+                    receipt = self._signed_receipt(backup.key)  # reports the failure as a trust error
                 else:
-                    receipt = checked_receipt(self._source, read, self._trusted)
+                    receipt = checked_receipt(self._source, receipt_or_error, self._trusted)
             except ReceiptVersionError:
                 raise
-            except ObjectArchivedError as error:  # an older backup is not what was asked for
-                way = "" if self._trusted else f" (--key {backup.key} needs no receipt)"
-                raise ObjectArchivedError(error.doing, f"{error.why}{way}", hint=error.hint) from error
+            except ObjectArchivedError as error:  # do not fall back to an older backup
+                tip = "" if self._trusted else f" (--key {backup.key} needs no receipt)"
+                raise ObjectArchivedError(error.doing, f"{error.why}{tip}", hint=error.hint) from error
             except (ObjectNotFoundError, VerificationError) as error:
-                way = "" if self._trusted else f"; --key {backup.key} restores it"
-                self._warnings.append(f"{backup.key} is newer and was passed over: {error.why}{way}")
-                damaged.append(error)
+                tip = "" if self._trusted else f"; --key {backup.key} restores it"
+                self._warnings.append(f"{backup.key} is newer and was passed over: {error.why}{tip}")
+                receipt_errors.append(error)
                 continue
             if not taken_too_late(choice, receipt):
                 self._warnings += describe_newer(backup, backups, choice.before)
-                if fuller := describe_fuller(self._source, backup, backups):
-                    self._warnings.append(fuller)
+                if fuller_warning := describe_fuller(self._source, backup, backups):
+                    self._warnings.append(fuller_warning)
                 if fork := find_fork(self._source, backup, backups):
                     self._warnings.append(fork.warning)
                 replacement = find_replacement(self._source, backup, backups, self._trusted, receipt)
@@ -404,6 +430,6 @@ class BackupSource:
             self._context.reporter.report(
                 f"{backup.key} was skipped: its run was late, and took it after the requested time"
             )
-        if damaged:
-            raise damaged[0]
+        if receipt_errors:
+            raise receipt_errors[0]
         raise taken_later_error(choice, place.prefix)

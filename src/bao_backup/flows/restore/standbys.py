@@ -1,4 +1,4 @@
-"""Finds the standbys that a restore leaves stale, and later asks each node whether it still is."""
+"""Finds the standbys that a restore leaves stale, and later checks whether each still is."""
 
 from __future__ import annotations
 
@@ -29,21 +29,21 @@ from bao_backup.core.snapshot.reader import read_beginning
 from bao_backup.flows.cancellation import Cancellation
 from bao_backup.ports import Bao
 
-#: Needs no login. A standby that serves reads answers it, and any other redirects it.
+#: Needs no login. A standby that serves reads responds itself, and any other redirects the request.
 _ANY_READ = "sys/internal/ui/mounts"
 _REDIRECT = 307
 #: Each path costs one request to each node, and a line in the audit log.
 MOST_PATHS = 5000
-#: A write reaches a standby within so many seconds.
+#: A write is expected to reach a standby within this time.
 _REPLICATION = 2.0
-#: The number of requests in which a load balancer would show the leader.
+#: How many requests to send to detect a load balancer that also routes to the leader.
 _SAMPLES = 12
 _BALANCER = "the leader responds there, too: name each node with --to"
 _UNANSWERED = (LeaderError, LeaderLostError)
 
 
 class Membership(NamedTuple):
-    """The Raft members of a cluster. Empty if the login may not learn them."""
+    """The Raft members of a cluster. Empty if the token may not read them."""
 
     members: tuple[Server, ...]
     #: Raft address -> API address.
@@ -51,50 +51,51 @@ class Membership(NamedTuple):
 
 
 def read_membership(bao: Bao, leader: Leader, cancellation: Cancellation) -> Membership:
-    """Ask the leader for the members. Raises LeaderLostError."""
+    """Fetch the Raft members and their API addresses from the leader. Raises LeaderLostError."""
     config = bao.read_own(leader, "sys/storage/raft/configuration").data.get("config")
     members = tuple(
         Server(
-            id=str(each.get("node_id", "")),
-            address=str(each.get("address", "")),
-            suffrage="Voter" if each.get("voter") else "Nonvoter",
+            id=str(server.get("node_id", "")),
+            address=str(server.get("address", "")),
+            suffrage="Voter" if server.get("voter") else "Nonvoter",
         )
-        for each in _objects(config.get("servers") if isinstance(config, Mapping) else None)
+        for server in _objects(config.get("servers") if isinstance(config, Mapping) else None)
     )
-    if not members:  # a login that may only read snapshots finds them at the head of one
+    if not members:  # a token that may only read snapshots finds them in a snapshot's metadata
         with suppress(SnapshotError):
             with cancellation.closing(bao.interrupt):
                 stream = bao.snapshot(leader)
             with closing(stream), cancellation.closing(stream.close):
                 _, meta = read_beginning(iter(stream))
             members = meta.servers if meta else ()
-    listed = _objects(bao.read_own(leader, "sys/ha-status").data.get("nodes")) if members[1:] else []
-    advertised = {
-        str(each.get("cluster_address")).rpartition("://")[2]: str(each.get("api_address") or "")
-        for each in listed
-    }
+    advertised: dict[str, str] = {}
+    if len(members) > 1:
+        for node in _objects(bao.read_own(leader, "sys/ha-status").data.get("nodes")):
+            raft_address = str(node.get("cluster_address")).rpartition("://")[2]
+            advertised[raft_address] = str(node.get("api_address") or "")
     return Membership(members, advertised)
 
 
 def find_stale(bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership) -> tuple[Standby, ...]:
-    """The standbys that need a restart after a restore. Sends no token, and never fails."""
-    standbys, spare = _match(bao, leader, nodes, known)
+    """Return the standbys that need a restart after a restore. Sends no token, and never fails."""
+    standbys, unmatched = _match(bao, leader, nodes, known)
     forwarding = {(node.address, node.ip) for node in nodes if _forwards(bao, standby_at(node))}
-    return needing_restart(standbys, spare, forwarding)
+    return needing_restart(standbys, unmatched, forwarding)
 
 
 def find_every_node(
     bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership
 ) -> tuple[tuple[Standby, ...], Standby]:
-    """All standbys in the order of their restart, and the leader. Sends no token, and never fails."""
+    """Return all standbys in restart order, and the leader. Sends no token, and never fails."""
     standbys, _ = _match(bao, leader, nodes, known)
-    last = leading_member(known.members, leader, _raft_address(bao, leader), known.advertised)
-    return in_restart_order(standbys), last
+    leader_node = leading_member(known.members, leader, _raft_address(bao, leader), known.advertised)
+    return in_restart_order(standbys), leader_node
 
 
 def _match(
     bao: Bao, leader: Leader, nodes: tuple[Node, ...], known: Membership
 ) -> tuple[tuple[Standby, ...], tuple[Node, ...]]:
+    """Return the cluster's standbys, and the non-leader `nodes` that match no Raft member."""
     if not known.members:
         return tuple(standby_at(node) for node in nodes if node.state is not NodeState.ACTIVE), ()
     if len(known.members) == 1:
@@ -103,21 +104,24 @@ def _match(
 
 
 def _raft_address(bao: Bao, leader: Leader) -> str:
-    """Empty if the leader does not answer. Then it is listed among the standbys, too."""
+    """Return the leader's Raft address, or "" if it does not respond.
+
+    Without this address, the leader is listed among the standbys too.
+    """
     with suppress(*_UNANSWERED):
         return str(bao.read_own(leader, "sys/leader", login=False).data.get("leader_cluster_address", ""))
     return ""
 
 
 def _forwards(bao: Bao, node: Standby) -> bool:
-    """Whether the node is known to answer no read itself: `disable_standby_reads`."""
+    """Whether the node is known to forward all reads to the leader (`disable_standby_reads`)."""
     with suppress(*_UNANSWERED):
         return node.available and bao.read_own(_at(node), _ANY_READ, login=False).status == _REDIRECT
     return False
 
 
 def find_behind(bao: Bao, leader: Leader, cancellation: Cancellation) -> tuple[NodeCheck, ...]:
-    """The standbys at the given addresses that do not receive the leader's writes. Sends no token.
+    """Return the configured standbys that do not receive the leader's writes. Sends no token.
 
     This is all that can be wrong with a standby that serves no reads.
     """
@@ -129,23 +133,24 @@ def find_behind(bao: Bao, leader: Leader, cancellation: Cancellation) -> tuple[N
 def _check_replication(
     bao: Bao, leader: Leader, node: Standby, cancellation: Cancellation
 ) -> NodeCheck | None:
-    """The verdict on a node that is behind the leader, or may be. None if it keeps up."""
+    """Compare the node's Raft index with the leader's. Returns None if it keeps up, or else a verdict."""
 
-    def applied_index(at: Leader) -> int:
-        index = bao.read_own(at, "sys/leader", login=False).data.get("raft_applied_index")
+    def applied_index(endpoint: Leader) -> int:
+        index = bao.read_own(endpoint, "sys/leader", login=False).data.get("raft_applied_index")
         return index if isinstance(index, int) else 0
 
-    wanted, own = applied_index(leader), applied_index(_at(node))
-    if not wanted or not own:
+    leader_index = applied_index(leader)
+    first_index = applied_index(_at(node))
+    if not leader_index or not first_index:
         return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why="its Raft index cannot be compared")
-    if own >= wanted:
+    if first_index >= leader_index:
         return None
     cancellation.wait(_REPLICATION)
-    later = applied_index(_at(node))
-    if later >= wanted:
+    second_index = applied_index(_at(node))
+    if second_index >= leader_index:
         return None
-    why = f"it is behind the leader, at Raft index {later} of {wanted}"
-    if later != own:
+    why = f"it is behind the leader, at Raft index {second_index} of {leader_index}"
+    if second_index != first_index:
         return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=f"{why}, and is catching up")
     return NodeCheck(node=node, state=Freshness.STALE, why=f"{why}, and is not catching up", behind=True)
 
@@ -153,54 +158,62 @@ def _check_replication(
 def check_nodes(
     bao: Bao, leader: Leader, undone: Callable[[], Undone | None], cancellation: Cancellation
 ) -> tuple[NodeCheck, ...]:
-    """The verdict on each node, the leader first. Empty for a single node. Needs the login.
+    """Check whether each node serves fresh data, and return the verdicts, the leader's first.
 
-    Only the given addresses are asked. `undone` gives None if the data from before the restore is unknown.
-    Raises LeaderLostError.
+    Returns () for a single node. Needs the login, and queries only the configured addresses. `get_changes`
+    returns None if the data from before the restore is unknown. Raises LeaderLostError.
     """
-    # Through a load balancer, a stale standby could answer for the leader.
+    # Through a load balancer, a stale standby could respond in place of the leader.
     active = [node.leader for node in bao.nodes() if node.leader]
-    own = [each for each in active if bao.route(each).balancing is Balancing.NONE]
-    leader, nodes = own[0] if own else leader, bao.nodes()
-    known = read_membership(bao, leader, cancellation)
-    standbys, spare = _match(bao, leader, nodes, known)
+    direct = [candidate for candidate in active if bao.route(candidate).balancing is Balancing.NONE]
+    if direct:
+        leader = direct[0]
+    nodes = bao.nodes()
+    membership = read_membership(bao, leader, cancellation)
+    standbys, unmatched = _match(bao, leader, nodes, membership)
     if not standbys:
         return ()
-    if not own:
+    if not direct:
         why = "no given address leads only to the leader: name each node with --to"
-        return tuple(NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in standbys)
-    given = {(node.address, node.ip) for node in nodes}
-    asked = [each for each in standbys if (each.address, each.ip) in given]
-    others = [each for each in standbys if each not in asked]
-    comparison = _Comparison(bao, leader, undone(), cancellation)
-    checks = [comparison.check(each) for each in (*asked, *map(standby_at, spare))]
-    if len(others) > sum(each.why != _BALANCER for each in checks[len(asked) :]):
+        return tuple(NodeCheck(node=standby, state=Freshness.NOT_CHECKED, why=why) for standby in standbys)
+    configured = {(node.address, node.ip) for node in nodes}
+    addressed = [standby for standby in standbys if (standby.address, standby.ip) in configured]
+    unaddressed = [standby for standby in standbys if standby not in addressed]
+    checker = _Comparison(bao, leader, undone(), cancellation)
+    checks = [checker.check(standby) for standby in addressed]
+    unmatched_checks = [checker.check(standby_at(node)) for node in unmatched]
+    checks += unmatched_checks
+    # Each unmatched address that is not a load balancer accounts for one standby without an address.
+    if len(unaddressed) > sum(check.why != _BALANCER for check in unmatched_checks):
         why = "none of the given addresses is known to be this node's: name each node with --to"
-        checks += [NodeCheck(node=each, state=Freshness.NOT_CHECKED, why=why) for each in others]
+        checks += [NodeCheck(node=standby, state=Freshness.NOT_CHECKED, why=why) for standby in unaddressed]
     if not bao.read_own(leader, "sys/leader", login=False).data.get("is_self"):
         raise LeaderLostError(f"compare the standbys with {leader.address}", "it is no longer the leader")
-    first = Standby(name=leader.address, address=leader.address, ip=leader.ip)
-    return (NodeCheck(node=first, state=Freshness.FRESH, why="the leader"), *checks)
+    leader_node = Standby(name=leader.address, address=leader.address, ip=leader.ip)
+    return (NodeCheck(node=leader_node, state=Freshness.FRESH, why="the leader"), *checks)
 
 
 class _Comparison:
-    """Compares standbys with the leader, which is asked once for each path."""
+    """Compares standbys with the leader, whose response for each path is cached."""
 
     def __init__(self, bao: Bao, leader: Leader, undone: Undone | None, cancellation: Cancellation) -> None:
-        self._bao, self._leader, self._undone, self._cancellation = bao, leader, undone, cancellation
+        self._bao = bao
+        self._leader = leader
+        self._undone = undone
+        self._cancellation = cancellation
         self._ask_leader = cache(lambda path: bao.read_own(leader, path))
 
     def check(self, node: Standby) -> NodeCheck:
         try:
-            if found := self._check_connection(node):
-                return found
+            if verdict := self._check_connection(node):
+                return verdict
             state, why = self._judge(node)
         except _UNANSWERED as error:
-            state, why = Freshness.NOT_CHECKED, error.summary
+            return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=error.summary)
         return NodeCheck(node=node, state=state, why=why)
 
     def _check_connection(self, node: Standby) -> NodeCheck | None:
-        """The verdict on a node that cannot be asked alone, or that does not follow the leader."""
+        """Return a verdict if the node is unavailable, behind a load balancer, or lagging. Otherwise None."""
         if not node.available:
             why = "it is sealed, or does not respond as a standby"
             return NodeCheck(node=node, state=Freshness.NOT_CHECKED, why=why)
@@ -210,28 +223,29 @@ class _Comparison:
         return _check_replication(self._bao, self._leader, node, self._cancellation)
 
     def _judge(self, node: Standby) -> tuple[Freshness, str]:
+        """Compare the node's responses with the leader's, and return its freshness with the reason."""
         if _forwards(self._bao, node):
             return Freshness.FRESH, "it forwards every request to the leader"
         gaps: list[str] = []
         for path in self._paths(gaps):
-            own = self._bao.read_own(_at(node), path)
-            if own.status == _REDIRECT or same_answer(own, self._ask_leader(path)):
+            response = self._bao.read_own(_at(node), path)
+            if response.status == _REDIRECT or same_answer(response, self._ask_leader(path)):
                 continue
-            if own.status not in (200, 403, 404):
-                gaps.append(f"it returned {own.status} for {path}")
+            if response.status not in (200, 403, 404):
+                gaps.append(f"it returned {response.status} for {path}")
             elif self._still_differs(node, path, gaps):
                 return Freshness.STALE, f"its own response for {path} differs from the leader's"
         if gaps:
-            more = f" (and {len(gaps) - 1} more)" if gaps[1:] else ""
+            more = f" (and {len(gaps) - 1} more)" if len(gaps) > 1 else ""
             return Freshness.NOT_CHECKED, f"no difference was found, but {gaps[0]}{more}"
-        what = "policies, mounts, identities, namespaces, quotas and audit devices"
-        return Freshness.FRESH, f"its own {what} equal the leader's"
+        compared = "policies, mounts, identities, namespaces, quotas and audit devices"
+        return Freshness.FRESH, f"its own {compared} equal the leader's"
 
     def _paths(self, gaps: list[str]) -> Iterator[str]:
-        """The paths that the leader answers. Adds what stays uncompared to `gaps`."""
+        """Yield the paths that can be read on the leader. Appends what cannot be compared to `gaps`."""
         uncompared: list[str] = []
-        undone = self._undone or Undone(frozenset(), frozenset())
-        for count, path in enumerate(paths_to_compare(self._ask_leader, undone, uncompared)):
+        changes = self._undone or Undone(frozenset(), frozenset())
+        for count, path in enumerate(paths_to_compare(self._ask_leader, changes, uncompared)):
             self._cancellation.raise_if_cancelled()
             if count == MOST_PATHS:
                 gaps.append(f"only the first {MOST_PATHS} items were compared")
@@ -251,21 +265,25 @@ class _Comparison:
             gaps.append("without the safety backup (--former) it is unknown what the restore removed")
 
     def _still_differs(self, node: Standby, path: str, gaps: list[str]) -> bool:
-        """Whether the difference outlasts replication, while the leader's answer stays the same."""
-        before = self._bao.read_own(self._leader, path)
+        """Whether the difference persists after the replication lag, with the leader's response unchanged."""
+        expected = self._bao.read_own(self._leader, path)
         self._cancellation.wait(_REPLICATION)
-        own = self._bao.read_own(_at(node), path)
-        if same_answer(own, before):
+        response = self._bao.read_own(_at(node), path)
+        if same_answer(response, expected):
             return False
-        if own.status in (200, 403, 404) and same_answer(before, self._bao.read_own(self._leader, path)):
+        if response.status in (200, 403, 404) and same_answer(
+            expected, self._bao.read_own(self._leader, path)
+        ):
             return True
         gaps.append(f"{path} changed during the check")
         return False
 
 
 def _at(node: Standby) -> Leader:
+    """Wrap a standby's address in a `Leader`, which is how the client addresses any node."""
     return Leader(address=node.address, ip=node.ip, standby=True)
 
 
 def _objects(value: object) -> list[Mapping[str, object]]:
-    return [each for each in value if isinstance(each, Mapping)] if isinstance(value, list) else []
+    """Return the objects in a JSON array, or [] if `value` is not an array."""
+    return [item for item in value if isinstance(item, Mapping)] if isinstance(value, list) else []

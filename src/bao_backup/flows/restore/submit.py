@@ -1,6 +1,7 @@
-"""Sends a proven snapshot to the server: at most once, and completely only if it is still the same.
+"""Sends a verified snapshot to the leader, at most once.
 
-Finds the address to which a snapshot may be sent: one that leads to the leader and to no other node.
+The upload completes only if the snapshot is unchanged since its verification. It goes only to an address that
+reaches the leader and no other node, which `find_direct_leader` selects.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from bao_backup.flows.run_context import RunContext
 from bao_backup.flows.transfer.handoff import ahead
 from bao_backup.ports import Bao, Detail
 
-#: The marker lives this number of seconds longer than the watch: for sending, and for differing clocks.
+#: How much longer the marker lives than the watch, to cover the upload and clock skew.
 MARKER_RESERVE = 7200.0
 #: The marker is ignored in its last seconds, because a new leader's clock may be ahead.
 CLOCKS_DIFFER = 600.0
@@ -35,7 +36,7 @@ class Submission:
     """The single submission of a snapshot.
 
     Attributes:
-        begun: whether sending has begun. Only a refusal by a rate limit lets it begin again.
+        started: whether sending has started. It is repeated only after a rate limit rejected it.
     """
 
     def __init__(
@@ -55,7 +56,7 @@ class Submission:
             proposal: the confirmed proposal.
             watch_seconds: how long the server will be watched.
         """
-        leader, before, marker_until = self._server.retry(lambda: self._prepare(proposal, watch_seconds))
+        leader, before, marker_expiry = self._server.retry(lambda: self._prepare(proposal, watch_seconds))
         report = self._context.reporter.report
         self._context.cancellation.raise_if_cancelled()
         report(f"sending the backup to {leader.address}")
@@ -72,42 +73,54 @@ class Submission:
             seals=proposal.seals,
             automatic_seal=inventory.seal_in_words if inventory.seal and inventory.seal.automatic else "",
             other_seal=seal_afterwards(proposal).type != proposal.seal.type,
-            marker_until=marker_until,
+            marker_until=marker_expiry,
         )
 
     def _prepare(self, proposal: Proposal, watch_seconds: float) -> tuple[Leader, HealthSample, float]:
-        """Check that the server is still the proposed one. Returns leader, nodes, and the marker's end."""
+        """Check that the server is still the proposed one, log in, and write the marker.
+
+        Returns the leader, a health sample, and the marker's expiry (0 without a usable marker).
+        """
         leader = self._server.find_leader()
-        shown = proposal.leader
-        if leader.cluster_id != shown.cluster_id:
-            why = f"{leader.address} belongs to another cluster than {shown.address} did at the confirmation"
+        proposed = proposal.leader
+        if leader.cluster_id != proposed.cluster_id:
+            why = (
+                f"{leader.address} belongs to another cluster than {proposed.address} did at the confirmation"
+            )
             raise RestoreError(self._doing, why)
-        if leader.version != shown.version:
+        if leader.version != proposed.version:
             compare_versions(proposal.location, proposal.version, leader.version, force=self._settings.force)
         self._server.login.ensure(leader)
         leader = find_receiver(self._server.bao, leader, follow=self._settings.follow_leader)
-        written = self._context.clock.monotonic()
-        lives = self._server.bao.write_marker(leader, watch_seconds + MARKER_RESERVE)
+        written_at = self._context.clock.monotonic()
+        ttl = self._server.bao.write_marker(leader, watch_seconds + MARKER_RESERVE)
         sample = self._server.sample()
         if not sample.led_by(leader):
             raise LeaderLostError(f"check {leader.address}", "it is no longer the leader")
-        return leader, sample, written + lives - CLOCKS_DIFFER if lives > CLOCKS_DIFFER else 0.0
+        marker_expiry = written_at + ttl - CLOCKS_DIFFER if ttl > CLOCKS_DIFFER else 0.0
+        return leader, sample, marker_expiry
 
     def _send_past_rate_limit(self, leader: Leader, proposal: Proposal) -> bool:
-        """As `_send`. A rate limit refuses a request before the server reads it, so it is sent again."""
+        """Call `_send`, and retry while the server rate-limits the request.
+
+        That is safe, because a rate limit rejects a request before the server reads it.
+        """
         waited = 0.0
         while True:
             try:
                 return self._send(leader, proposal)
             except ServerThrottledError as error:
-                pause = pause_after_refusal(waited, error.retry_after)
-                if pause is None:
+                delay = pause_after_refusal(waited, error.retry_after)
+                if delay is None:
                     raise
-            pause_for_rate_limit(self._context, pause, "the server rate-limited the snapshot")
-            waited += pause
+            pause_for_rate_limit(self._context, delay, "the server rate-limited the snapshot")
+            waited += delay
 
     def _send(self, leader: Leader, proposal: Proposal) -> bool:
-        """Whether the server accepted it. False: its answer was lost. Raises if nothing was applied."""
+        """Upload the snapshot. Returns True if the server accepted it, and False if the response was lost.
+
+        Raises if nothing was applied, and RestoreUnknownError for an unexpected error after the last chunk.
+        """
         cancellation = self._context.cancellation
         chunks = ahead(self._source.again(proposal.stored, proposal.contents), cancellation)
         self.begun = True
@@ -130,11 +143,13 @@ class Submission:
 
 
 def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
-    """The leader at such an address, which later calls prefer. Needs the login, and changes nothing.
+    """Return the leader at an address that reaches no other node, and prefer that address from now on.
+
+    Needs the login, and changes nothing on the server.
 
     Args:
-        bao: the cluster.
-        leader: at the address at which it was found.
+        bao: the cluster's client.
+        leader: the leader, at the address where it was found.
         follow: whether the address that the leader advertises may be used, although it is not configured.
 
     Raises UncertainNodeError if there is none, LeaderLostError or LeaderError.
@@ -143,22 +158,23 @@ def find_receiver(bao: Bao, leader: Leader, *, follow: bool) -> Leader:
     if route.direct:
         return leader
     members = bao.members(leader)
-    if found := _among_addresses(bao, leader, members):
-        return found
+    if direct := _among_addresses(bao, leader, members):
+        return direct
     if not follow or not route.leader_address:
         raise uncertain_node_error(leader, route)
     try:
         bao.prefer(route.leader_address)
     except ConfigurationError as error:
         raise uncertain_node_error(leader, route, followed=error.summary) from error
-    if found := _among_addresses(bao, leader, members):
-        return found
-    own = bao.nodes()[0]
-    said = "it may reach other nodes than this cluster's leader" if own.leader else own.description
-    raise uncertain_node_error(leader, route, followed=f"{own.address}: {said}")
+    if direct := _among_addresses(bao, leader, members):
+        return direct
+    node = bao.nodes()[0]
+    reason = "it may reach other nodes than this cluster's leader" if node.leader else node.description
+    raise uncertain_node_error(leader, route, followed=f"{node.address}: {reason}")
 
 
 def _among_addresses(bao: Bao, leader: Leader, members: tuple[str, ...] | None) -> Leader | None:
+    """Prefer the first address that reaches only the leader, and return the leader there, or None."""
     nodes = bao.nodes()
     active = [node.leader for node in nodes if node.leader and node.leader.cluster_id == leader.cluster_id]
     if not active:

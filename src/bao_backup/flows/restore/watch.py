@@ -21,7 +21,7 @@ from bao_backup.flows.restore.session import RestoreServer
 from bao_backup.flows.run_context import RunContext
 from bao_backup.ports import Detail
 
-#: A server usually settles within so many seconds. Until then, its states are details.
+#: A server usually settles within this time. Until then, its states are reported only as details.
 _USUAL_WAIT = 15.0
 
 
@@ -45,59 +45,60 @@ def watch_until_known(
 
     Args:
         doing: the action, for errors.
-        submitted: what was sent.
+        submitted: the submission of the snapshot.
         gatherer: collects evidence from leaders.
-        server: the cluster.
-        context: of the run.
-        longest: how many seconds to watch.
+        server: the cluster being restored.
+        context: the run's context.
+        timeout: how many seconds to watch.
 
-    Raises RestoreNotAppliedError, RestoreSealedError; RestoreUnknownError as soon as waiting cannot tell,
-    after `longest` seconds, or if the run must end.
+    Raises RestoreNotAppliedError or RestoreSealedError. Raises RestoreUnknownError on timeout, on
+    cancellation, or as soon as further waiting cannot decide the outcome.
     """
     clock, cancellation, reporter, _ = context
-    begun = clock.monotonic()
+    started = clock.monotonic()
     samples: deque[HealthSample] = deque(maxlen=LONGEST_SAMPLES)
-    reported = ("", False)
+    last_reported = ("", False)
     while True:
-        sample, failed = _sample(server)
+        sample, sample_error = _sample(server)
         samples.append(sample)
         assessment = assess(submitted, tuple(samples))
         if assessment.stability is Stability.SEALED:
             raise sealed_error(doing, submitted, sample)
-        seen, verdict = failed or assessment.why, Verdict.NOT_YET
+        observation = sample_error or assessment.why
+        verdict = Verdict.NOT_YET
         try:
             if assessment.stability is Stability.SETTLED:
                 evidence = gatherer.gather(sample)
                 verdict = conclude(submitted, sample, evidence)
                 if verdict is Verdict.NOT_RESTORED:
                     raise not_applied_error(doing, submitted, sample, evidence)
-                out_of_time = clock.monotonic() - begun >= longest
+                timed_out = clock.monotonic() - started >= longest
                 # Nodes that are behind will catch up later.
-                if verdict is Verdict.RESTORED and (assessment.complete or out_of_time):
+                if verdict is Verdict.RESTORED and (assessment.complete or timed_out):
                     return RestoreFinding(sample, evidence)
-                seen = _describe(assessment, sample, evidence, gatherer.missing, verdict)
+                observation = _describe(assessment, sample, evidence, gatherer.missing, verdict)
             else:
                 gatherer.glance(sample)
             if verdict is Verdict.UNKNOWN:
-                ended = "although the server has settled"
-                raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing)
-            is_late = clock.monotonic() - begun >= _USUAL_WAIT
-            if (seen, is_late) != reported:
-                message = f"waiting for the server: {seen}"
+                when = "although the server has settled"
+                raise unknown_error(doing, submitted, observation, when, missing=gatherer.missing)
+            is_late = clock.monotonic() - started >= _USUAL_WAIT
+            if (observation, is_late) != last_reported:
+                message = f"waiting for the server: {observation}"
                 reporter.report(message if is_late else Detail(message))
-                reported = (seen, is_late)
-            if clock.monotonic() - begun >= longest:
-                ended = f"after {longest:g} s"
-                raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing)
+                last_reported = (observation, is_late)
+            if clock.monotonic() - started >= longest:
+                when = f"after {longest:g} s"
+                raise unknown_error(doing, submitted, observation, when, missing=gatherer.missing)
             reporter.waiting("the server")
             cancellation.wait(server.retry_policy.pause)
         except InterruptedRunError as error:
-            ended = f"when this run was interrupted ({error.why})"
-            raise unknown_error(doing, submitted, seen, ended, missing=gatherer.missing) from error
+            when = f"when this run was interrupted ({error.why})"
+            raise unknown_error(doing, submitted, observation, when, missing=gatherer.missing) from error
 
 
 def _sample(server: RestoreServer) -> tuple[HealthSample, str]:
-    """A sample, or an empty one with the reason.
+    """Return a health sample and "", or on failure an empty sample and the error's summary.
 
     No failure ends the watch: a CA file that is being replaced, or a new certificate, says nothing about what
     the server did with the snapshot.
@@ -115,9 +116,9 @@ def _describe(
     missing: tuple[str, ...],
     verdict: Verdict,
 ) -> str:
-    who = sample.leader.address if sample.leader is not None else "the leader"
+    leader_name = sample.leader.address if sample.leader is not None else "the leader"
     if verdict is Verdict.RESTORED:
         return f"{assessment.why}, and {evidence.text}"
     if evidence.basis is Basis.NONE and missing:
-        return f"{who} leads; {missing[0]}"
-    return f"{who} leads, and {evidence.text}"
+        return f"{leader_name} leads; {missing[0]}"
+    return f"{leader_name} leads, and {evidence.text}"

@@ -1,4 +1,4 @@
-"""The command `restore`: for people, in a Job, or with a document on Kubernetes.
+"""The `restore` command: interactive, inside a Job, or through an OpenBaoRestore on Kubernetes.
 
-Never overwrites a cluster without the consent of a person or a document. Start with `command`.
+Never overwrites a cluster without the consent of the user or a document. Start with `command`.
 """

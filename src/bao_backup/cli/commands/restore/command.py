@@ -1,4 +1,4 @@
-"""`bao-backup restore`: for people, and the executor of the Job of an OpenBaoRestore."""
+"""`bao-backup restore`, which users run directly, and the Job of an OpenBaoRestore runs as its executor."""
 
 from __future__ import annotations
 
@@ -75,7 +75,7 @@ _OF_JOBS = {"--result", "--output", "--verbose"}
 
 
 def _options(command: Any) -> Any:
-    """The options of `restore`: which backup, which server, and how."""
+    """Add the options of `restore` to a click command."""
     file = click.Path(path_type=Path, dir_okay=False)
     options = (
         click.option(
@@ -210,44 +210,46 @@ def _options(command: Any) -> Any:
 @output_option
 @click.pass_obj
 def restore_command(
-    invocation: Invocation, /, *, source: ClusterSelection, manager: ManagerSelection | None, **given: Any
+    invocation: Invocation, /, *, source: ClusterSelection, manager: ManagerSelection | None, **options: Any
 ) -> int:
     """Restore BACKUP (an ID, a key, a file, or latest). This overwrites everything in the cluster.
 
     The command verifies the backup, asks for confirmation, and takes a safety backup of the current data
     first.
     """
-    output, result, dry_run = given["output"], given["result"], given["dry_run"]
-    check_empty(_DOING, given)
-    if given["former"] and given["initialize"] and not given["find_out"]:
+    output = options["output"]
+    result_file = options["result"]
+    dry_run = options["dry_run"]
+    check_empty(_DOING, options)
+    if options["former"] and options["initialize"] and not options["find_out"]:
         why = "--former names the safety backup of an earlier restore, and new servers have none"
         raise ConfigurationError(_DOING, why, hint="remove --former, and select the backup with --key")
-    if given["find_out"] and (given["initialize"] or given["unseal_keys"]):
+    if options["find_out"] and (options["initialize"] or options["unseal_keys"]):
         why = "--find-out restores nothing, and takes neither --init nor --unseal-keys"
         raise ConfigurationError(_DOING, why, hint="remove those options")
-    if dry_run and result is not None and manager is None:
+    if dry_run and result_file is not None and manager is None:
         why = "a dry run writes nothing, not even the file of --result"
         raise ConfigurationError(_DOING, why, hint="use --output json instead")
-    if given["find_out"] or given["former"]:
-        there = load("bao_backup.cli.commands.restore.find_out")
-        there.find_out(source, manager, _choice(given), given, output)
+    if options["find_out"] or options["former"]:
+        module = load("bao_backup.cli.commands.restore.find_out")
+        module.find_out(source, manager, _choice(options), options, output)
         return 0
     if manager is not None:
         warn_of_variable()
-        there = load("bao_backup.cli.commands.restore.on_kubernetes")
-        code: int = there.restore(
-            manager, source, _choice(given), yes=given["yes"], dry_run=dry_run, output=output
+        module = load("bao_backup.cli.commands.restore.on_kubernetes")
+        code: int = module.restore(
+            manager, source, _choice(options), yes=options["yes"], dry_run=dry_run, output=output
         )
         return code
     if _is_job(dry_run=dry_run):
-        order: RestoreOrder = JobOrder()
+        request: RestoreOrder = JobOrder()
         # An operator may be about to initialise the servers.
         retry = RestoreRetryPolicy(uninitialized_wait=inf)
     else:
-        order = _by_person(source, given, verbose=invocation.verbose)
-        retry = retry_policy(RestoreRetryPolicy, given["wait"])
-    with order.collect_warnings():
-        return _run(order, retry, result, output, verbose=invocation.verbose)
+        request = _by_person(source, options, verbose=invocation.verbose)
+        retry = retry_policy(RestoreRetryPolicy, options["wait"])
+    with request.collect_warnings():
+        return _run(request, retry, result_file, output, verbose=invocation.verbose)
 
 
 def _run(
@@ -255,7 +257,7 @@ def _run(
 ) -> int:
     """Execute the restore, print its outcome, and return the exit code."""
     with reporter_for() as reporter:
-        ended = run_restore(
+        outcome = run_restore(
             order.load,
             environment=os.environ,
             result_file=result,
@@ -268,15 +270,15 @@ def _run(
             last=True,
             dry_run=order.dry_run,
         )
-    for warning in (*ended.result.warnings, *order.record(ended)):
+    for warning in (*outcome.result.warnings, *order.record(outcome)):
         if warning not in order.seen:
             print_message(warning if warning.startswith(NOT_CHECKED) else f"warning: {warning}")
-    lines = [one_line(ended.result.message)] if ended.plan else order.ending(ended)
-    if ended.error is not None:
-        told = f"next: {ended.error.hint}" in lines
-        print_error(ended.error, verbose=verbose, with_hint=not told)
-    _answer(ended, lines, output, dry_run=order.dry_run)
-    return ended.result.exit_code
+    lines = [one_line(outcome.result.message)] if outcome.plan else order.ending(outcome)
+    if outcome.error is not None:
+        hint_in_lines = f"next: {outcome.error.hint}" in lines
+        print_error(outcome.error, verbose=verbose, with_hint=not hint_in_lines)
+    _answer(outcome, lines, output, dry_run=order.dry_run)
+    return outcome.result.exit_code
 
 
 def _answer(ended: RestoreOutcome, lines: Sequence[str], output: str, *, dry_run: bool) -> None:
@@ -299,28 +301,28 @@ def _answer(ended: RestoreOutcome, lines: Sequence[str], output: str, *, dry_run
 def _is_job(*, dry_run: bool) -> bool:
     """Whether the environment configures the restore.
 
-    Raises ConfigurationError if there are also options: they would be ignored, and nobody would be asked.
+    Raises ConfigurationError if there are also options: they would be ignored, without any prompt.
     """
     if not os.environ.get(VARIABLE, "").strip():
         return False
-    chosen = [option for option in on_command_line().values() if option not in _OF_JOBS]
-    if chosen or dry_run:  # a variable may ask for a dry run, too
-        why = f"{VARIABLE} is set, so {' and '.join(chosen) or '--dry-run'} would be ignored"
+    ignored = [option for option in on_command_line().values() if option not in _OF_JOBS]
+    if ignored or dry_run:  # an environment variable can also request a dry run
+        why = f"{VARIABLE} is set, so {' and '.join(ignored) or '--dry-run'} would be ignored"
         raise ConfigurationError(_DOING, why, hint=f"unset {VARIABLE}, which is for Jobs")
     return True
 
 
 def _by_person(source: ClusterSelection, given: dict[str, Any], *, verbose: bool) -> RestoreOrder:
-    """The order of a person. Jobs do not load these modules."""
+    """Build the request from command-line options. Imports lazily, since Jobs do not need it."""
     from bao_backup.cli.commands.restore.interactive import PersonOrder
 
-    by_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
+    state_is_default = click.get_current_context().get_parameter_source("state") is ParameterSource.DEFAULT
     return PersonOrder(
         source,
         _choice(given),
         given["yes"],
         given["state"],
-        not by_default,
+        not state_is_default,
         dry_run=given["dry_run"],
         verbose=verbose,
     )

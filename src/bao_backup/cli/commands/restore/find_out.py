@@ -1,4 +1,4 @@
-"""`bao-backup restore --find-out`: finds out, after a restore, whose data a server has."""
+"""`bao-backup restore --find-out`: checks which data a server has after a restore."""
 
 from __future__ import annotations
 
@@ -55,40 +55,41 @@ def find_out(
     settings = settings_of(source, choice)
     if former and "/" not in former and settings.safety is not None:
         former = f"{settings.safety.prefix}/{former}"
-    ports, retry = RestorePorts(), retry_policy(RestoreRetryPolicy, given["wait"])
-    with reporter_for() as reporter, stopped_by_signals() as stop:
-        stop.limit(deadline_of(choice).total_seconds(), "--deadline")
-        context = RunContext(SystemClock(), stop, reporter, identities_in(source.identity_files))
+    ports = RestorePorts()
+    retry = retry_policy(RestoreRetryPolicy, given["wait"])
+    with reporter_for() as reporter, stopped_by_signals() as cancellation:
+        cancellation.limit(deadline_of(choice).total_seconds(), "--deadline")
+        context = RunContext(SystemClock(), cancellation, reporter, identities_in(source.identity_files))
         located = locate(
-            settings, lambda place: ports.store(place, os.environ), context, advice_for(source), former
+            settings, lambda location: ports.store(location, os.environ), context, advice_for(source), former
         )
         settings = located.by_key()
-        there, safety = stores_of(settings, os.environ, ports)
-        found = compare(
+        source_store, safety_store = stores_of(settings, os.environ, ports)
+        result = compare(
             settings,
             former,
             bao=ports.bao(settings.bao),
-            source=there,
-            safety=safety,
+            source=source_store,
+            safety=safety_store,
             context=context,
             trusted=trusted_keys_of(settings.trusted_keys),
             retry=retry,
         )
-    for warning in (*located.warnings, *found.warnings):
+    for warning in (*located.warnings, *result.warnings):
         print_message(f"warning: {warning}")
     if output == "json":
-        print_json(found)
+        print_json(result)
         return
-    held = found.comparison.describe()
-    lines = [f"{found.leader.address} holds the data of {found.location}: {held}"]
-    lines += (each.describe() for each in found.nodes)
+    counts = result.comparison.describe()
+    lines = [f"{result.leader.address} holds the data of {result.location}: {counts}"]
+    lines += (check.describe() for check in result.nodes)
     lines = list(map(one_line, lines))
-    stale = found.stale_standbys
+    stale = result.stale_standbys
     if stale:
         lines += (f"next: {step}" for step in (one_line(headline(stale)), *restart_steps(stale)))
     if stale and stale.leader:
         lines.append("next: you may skip a fresh node that you restarted after the restore")
-    elif any(each.state is Freshness.NOT_CHECKED for each in found.nodes):
+    elif any(check.state is Freshness.NOT_CHECKED for check in result.nodes):
         lines.append(
             "next: restart each standby that was not checked, unless you already did after the restore;"
             " after restoring another cluster's backup, restart every node, the leader last"
@@ -105,7 +106,7 @@ def _check(manager: ManagerSelection | None, given: Mapping[str, Any]) -> None:
         raise ConfigurationError(
             _DOING, "--find-out connects to the server, and cannot use --kubernetes", hint=hint
         )
-    wrong = [option for name, option in _OF_RESTORES.items() if given[name]]
-    if wrong:
-        why = f"--find-out restores nothing, so it cannot be used with {' or '.join(wrong)}"
-        raise ConfigurationError(_DOING, why, hint=f"remove {' and '.join(wrong)}")
+    conflicting = [option for name, option in _OF_RESTORES.items() if given[name]]
+    if conflicting:
+        why = f"--find-out restores nothing, so it cannot be used with {' or '.join(conflicting)}"
+        raise ConfigurationError(_DOING, why, hint=f"remove {' and '.join(conflicting)}")

@@ -1,4 +1,4 @@
-"""A restore that a person starts with options, and confirms."""
+"""A restore that the user starts from the command line, and confirms."""
 
 from __future__ import annotations
 
@@ -56,13 +56,13 @@ _NEW_SERVERS = "if the servers are new and not initialised, add --init, which ne
 
 @dataclass
 class PersonOrder(RestoreOrder):
-    """A restore from the command line. A person confirms it, or has given --yes."""
+    """A restore from the command line. The user confirms it, or has given --yes."""
 
     source: ClusterSelection
     choice: RestoreChoice
     yes: bool
     state: Path
-    #: Whether the folder was given, and is not the default.
+    #: Whether `state` was set explicitly.
     state_given: bool
     dry_run: bool = False
     verbose: bool = False
@@ -92,7 +92,7 @@ class PersonOrder(RestoreOrder):
         return self.settings
 
     def _check_manager(self, settings: RestoreSettings) -> None:
-        """Refuse the restore at once if the manager on this machine works on the cluster."""
+        """Fail early if the manager on this machine is working on the cluster."""
         overwritten = RestoreTarget(
             settings.namespace,
             settings.name,
@@ -121,14 +121,15 @@ class PersonOrder(RestoreOrder):
         self.seen = proposal.warnings
         if self.yes or self.dry_run:
             return
-        named = f"{proposal.namespace}/{proposal.name}"
-        doing, hint = f"restore {named}", "nothing was changed"
+        cluster = f"{proposal.namespace}/{proposal.name}"
+        doing = f"restore {cluster}"
+        hint = "nothing was changed"
         try:
             with reporter.aside(), stop.paused():
-                agreed = ask(question_for(named), {named, proposal.name, "yes"}, stop)
+                confirmed = ask(question_for(cluster), {cluster, proposal.name, "yes"}, stop)
         except InterruptedRunError as error:
             raise InterruptedRunError(doing, error.why, hint=hint) from error
-        if not agreed:
+        if not confirmed:
             raise ConfigurationError(doing, "the restore was not confirmed", hint=hint)
 
     @contextmanager
@@ -143,28 +144,33 @@ class PersonOrder(RestoreOrder):
         return self.locks.record_warnings(ended.result) if self.locks else ()
 
     def ending(self, ended: RestoreOutcome) -> list[str]:
-        safety_key, error = ended.result.safety_key, ended.error
+        safety_key = ended.result.safety_key
+        error = ended.error
         if self.settings is None:
             return []
-        if self.choice.initialize:  # its errors say the server's state themselves
-            done = ended.restored
-            return init_done_in_words(done) if isinstance(done, CompletedInit) else self._other_target(error)
-        back: list[str] = []
+        if self.choice.initialize:  # its errors already describe the server's state
+            completed = ended.restored
+            return (
+                init_done_in_words(completed)
+                if isinstance(completed, CompletedInit)
+                else self._other_target(error)
+            )
+        undo_lines: list[str] = []
         if safety_key:
             state = str(self.state) if self.state_given else ""
-            back = way_back(self.source, self.choice, self.settings, safety_key, state)
-        asks = find_out(self.source, self.choice, self.settings, ended.result.key, safety_key)
+            undo_lines = way_back(self.source, self.choice, self.settings, safety_key, state)
+        find_out_line = find_out(self.source, self.choice, self.settings, ended.result.key, safety_key)
         if ended.restored is not None:
-            return done_in_words(ended.restored, back, asks, verbose=self.verbose)
+            return done_in_words(ended.restored, undo_lines, find_out_line, verbose=self.verbose)
         if error is not None and ended.may_be_new:
-            before = self.proposal.leader.cluster_name if self.proposal is not None else ""
-            return may_be_new_in_words(error, before, safety_key, back, asks)
+            old_cluster_name = self.proposal.leader.cluster_name if self.proposal is not None else ""
+            return may_be_new_in_words(error, old_cluster_name, safety_key, undo_lines, find_out_line)
         if not safety_key:
             return self._other_target(error)
         return [f"nothing was restored; the safety backup is {safety_key}"]
 
     def _other_target(self, error: BaoBackupError | None) -> list[str]:
-        """Which target has the backup that could not be read from the one of --target-name."""
+        """If the backup was unreadable in the target of --target-name, suggest another that has it."""
         unreadable = isinstance(error, StorageError | ArchiveError | StoredDiffersError)
         if (
             self.settings is None

@@ -1,4 +1,4 @@
-"""The status of an OpenBaoRestore in the terms of `restore --kubernetes`: options, and commands to paste."""
+"""Formats an OpenBaoRestore's status for `restore --kubernetes`, with options and commands to paste."""
 
 from __future__ import annotations
 
@@ -27,32 +27,34 @@ from bao_backup.core.restore.outcome import LOGINS_GONE
 from bao_backup.core.restore.rewording import as_options
 from bao_backup.flows.catalog.hints import DocumentAdvice
 
-#: Captures a key or the name of a target. One that a short result has cut off does not match.
+#: Captures a key or the name of a target, unless it was truncated.
 _VALUE = r"([^\s;…]+)(?=;|$)"
-#: The parameters that the way back repeats after the key. It needs force and the identity like the restore.
+#: The parameters that the undo command repeats: it needs the same force and identity as the restore.
 _REPEATED = ("identity_secret", "force", "accept_other_keys", "deadline")
 
 
 def for_command(message: str, source: ClusterSelection) -> str:
-    """A message or a warning of the status. The command prints the warnings and the commands apart."""
+    """Rewrite a status message or warning in terms of command-line options.
+
+    Strips the references to warnings, undo and --find-out, which the command prints separately.
+    """
     message = message.partition(TO_FIND_OUT)[0].partition(TO_GO_BACK)[0].replace(SEE_WARNINGS, "")
-    document, command = DocumentAdvice(), advice_for(source)
-    message = re.sub(
-        re.escape(document.restore_key("")) + _VALUE, lambda key: command.restore_key(key[1]), message
-    )
-    message = re.sub(
-        re.escape(document.read_from("")) + _VALUE, lambda name: command.read_from(name[1]), message
-    )
+    for_document = DocumentAdvice()
+    for_cli = advice_for(source)
+    key_pattern = re.escape(for_document.restore_key("")) + _VALUE
+    message = re.sub(key_pattern, lambda match: for_cli.restore_key(match[1]), message)
+    target_pattern = re.escape(for_document.read_from("")) + _VALUE
+    message = re.sub(target_pattern, lambda match: for_cli.read_from(match[1]), message)
     return as_options(message)
 
 
 def result_in_words(status: RestoreStatus, source: ClusterSelection) -> str:
-    """The message of a successful restore, without what `next_steps` has."""
+    """Format the message of a successful restore, without its next steps."""
     return for_command(status.message.partition(NEXT)[0], source).replace(f"; {LOGINS_GONE}", "")
 
 
 def next_steps(status: RestoreStatus) -> Iterator[str]:
-    """What a person must do after a successful restore."""
+    """Yield a "next:" line for each manual step that remains after a successful restore."""
     for kind in (ACTION_REQUIRED, RESTART_REQUIRED):
         if condition := status.condition(kind):
             yield f"next: {condition.message}"
@@ -61,24 +63,27 @@ def next_steps(status: RestoreStatus) -> Iterator[str]:
 
 
 def find_out(status: RestoreStatus) -> list[str]:
-    """The command that finds out the outcome, after what it needs. Empty unless the status advises it."""
+    """Return the --find-out command and its requirements, or [] if the status does not suggest it."""
     command = status.message.partition(TO_FIND_OUT)[2]
     return [f"The next command needs {FIND_OUT_NEEDS}.", TO_CHECK + command] if command else []
 
 
 def way_back(cluster: OpenBaoCluster, source: ClusterSelection, status: RestoreStatus) -> list[str]:
-    """The command that restores the safety backup, after what it needs. Empty without a safety backup."""
-    key, line = status.safety_backup_key, CommandLine.current()
+    """Return the command that restores the safety backup, and its requirements. [] if there is no backup."""
+    key = status.safety_backup_key
+    command_line = CommandLine.current()
     if not key:
         return []
     if refuses_safety_backup(cluster):
         return [f"{UNDOING_NEEDS}the safety backup {key}: {BY_FILE}"]
-    words = ["restore", "--kubernetes", *line.options(("kubeconfig", "kube_context"))]
-    words += ["--cluster", f"{cluster.metadata.namespace}/{cluster.metadata.name}", "--key", key]
+    arguments = ["restore", "--kubernetes", *command_line.options(("kubeconfig", "kube_context"))]
+    arguments += ["--cluster", f"{cluster.metadata.namespace}/{cluster.metadata.name}", "--key", key]
     target = status.safety_backup_target or source.target_name
     if target and (target != PRIMARY or source.target_name):
-        words += ["--target-name", target]
-    needs = []
-    if is_encrypted(key) and "identity_secret" not in line.parameters:
-        needs.append(f"{UNDOING_NEEDS}the private key of a recipient in a Secret: add --identity-secret NAME")
-    return [*needs, TO_UNDO + format_command([*words, *line.options(_REPEATED)])]
+        arguments += ["--target-name", target]
+    requirements = []
+    if is_encrypted(key) and "identity_secret" not in command_line.parameters:
+        requirements.append(
+            f"{UNDOING_NEEDS}the private key of a recipient in a Secret: add --identity-secret NAME"
+        )
+    return [*requirements, TO_UNDO + format_command([*arguments, *command_line.options(_REPEATED)])]

@@ -1,6 +1,7 @@
-"""Which options of `restore` an OpenBaoRestore cannot carry, and why.
+"""Ensures that no option of `restore --kubernetes` is silently ignored.
 
-Fits an OpenBaoRestore to the installed CRD. The OpenBao operator's has fewer fields than ours.
+Rejects the options that an OpenBaoRestore cannot express, and checks the document against the installed CRD:
+the OpenBao operator's has fewer fields than ours.
 """
 
 from __future__ import annotations
@@ -30,7 +31,7 @@ _TARGET = (
     "the Job gets a target's credentials from a Secret",
     "name a target of the cluster with --target-name, or apply an OpenBaoRestore with spec.source.target",
 )
-#: Why each other option is refused, and what to do instead.
+#: Every other option -> (why it is rejected, what to do instead).
 REFUSED = {
     "--config": _DOCUMENT,
     "--secrets": _DOCUMENT,
@@ -70,24 +71,26 @@ _UNKNOWN = "unknown field"
 
 def check_options() -> None:
     """Raise ConfigurationError for the options on the command line that would have no effect."""
-    refused: dict[tuple[str, str], list[str]] = {}
+    rejected: dict[tuple[str, str], list[str]] = {}
     for option in on_command_line().values():
         if option not in _OF_DOCUMENT | _OF_COMMAND:
-            refused.setdefault(REFUSED.get(option, _NO_FIELD), []).append(option)
-    if refused:
-        whys = (
+            rejected.setdefault(REFUSED.get(option, _NO_FIELD), []).append(option)
+    if rejected:
+        reasons = (
             f"{' and '.join(options)} cannot be used with --kubernetes: {why}"
-            for (why, _), options in refused.items()
+            for (why, _), options in rejected.items()
         )
-        raise ConfigurationError(DOING, "; ".join(whys), hint="; ".join(dict.fromkeys(h for _, h in refused)))
+        hints = dict.fromkeys(hint for _, hint in rejected)
+        raise ConfigurationError(DOING, "; ".join(reasons), hint="; ".join(hints))
 
 
 async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json) -> Json:
-    """The restore, with the cluster's target if the CRD requires one. Nothing is created.
+    """Return the document, with the cluster's target added if the CRD requires one. Creates nothing.
 
     Raises ConfigurationError if the API server would drop a field, and with it an option of the user.
     """
-    kind, spec = (cluster.api_version, RESTORES[1]), document["spec"]
+    kind = (cluster.api_version, RESTORES[1])
+    spec = document["spec"]
     with suppress(KubernetesRefusedError):  # any other cause is raised below
         await api.dry_run(kind, cluster.namespace, document)
         return document
@@ -107,7 +110,8 @@ async def fit_to_crd(api: KubernetesApi, cluster: CachedCluster, document: Json)
                 " with --target and --to"
             )
         elif "key" not in source:
-            good = cluster.read_status().last_successful_backup
-            hint += ", and name the backup with --key" + (f"; the last one is {good.key}" if good else "")
+            hint += ", and name the backup with --key"
+            if last_backup := cluster.read_status().last_successful_backup:
+                hint += f"; the last one is {last_backup.key}"
         raise ConfigurationError(f"restore {cluster.namespace}/{cluster.name}", why, hint=hint) from error
     return document

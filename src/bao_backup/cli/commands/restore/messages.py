@@ -1,7 +1,4 @@
-"""The texts that a person reads before and after a restore.
-
-The texts that a person reads before and after a restore into new servers.
-"""
+"""Formats what the user reads before and after a restore, into running or new servers."""
 
 from __future__ import annotations
 
@@ -15,7 +12,7 @@ from bao_backup.core.restore.proposal import CompletedRestore, Proposal
 from bao_backup.core.text import age_in_words, size_in_words, time_in_words
 
 _WIDTH = 14
-#: The beginnings of the lines with commands, and of those that say what the first one needs.
+#: Line prefixes for the suggested commands, and for the requirements of the undo command.
 TO_UNDO = "To undo this restore, run: "
 TO_CHECK = "To check which data the servers have, run: "
 UNDOING_NEEDS = "To undo this restore, you need "
@@ -44,7 +41,8 @@ def proposal_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> li
 
 def backup_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> Iterator[str]:
     """Describe the backup of a proposal, one fact per line."""
-    contents, inventory = proposal.contents, proposal.contents.inventory
+    contents = proposal.contents
+    inventory = contents.inventory
     yield pair_in_words("backup", proposal.location)
     if proposal.receipt is not None:
         yield pair_in_words("id", short_name(proposal.stored.key))
@@ -60,7 +58,7 @@ def backup_in_words(proposal: Proposal, now: datetime, *, verbose: bool) -> Iter
 
 
 def pair_in_words(name: str, value: str) -> str:
-    """One fact of a proposal, as an indented line."""
+    """Format a label and its value as one indented, aligned line."""
     return f"  {name:<{_WIDTH}} {one_line(value)}"
 
 
@@ -90,23 +88,23 @@ def _areas(proposal: Proposal) -> Iterator[str]:
 
 
 def question_for(cluster: str) -> str:
-    """The question before a restore into the cluster "namespace/name"."""
+    """Return the prompt that confirms a restore into `cluster` ("namespace/name")."""
     return f"Type {cluster} to continue (anything else cancels):"
 
 
 def done_in_words(done: CompletedRestore, back: Sequence[str], find_out: str, *, verbose: bool) -> list[str]:
-    """The next steps after a successful restore, how to undo it, and last the result."""
+    """Describe a successful restore: the next steps, how to undo it, and last the result."""
     result = f"{done.key} is restored to {done.namespace}/{done.name}"
     stale = done.stale_standbys
     if stale:
         result += f"; now restart {'every node' if stale.leader else 'the standbys'} as shown above"
-    return [
-        *([one_line(f"{done.leader.address} {done.evidence}")] if verbose else ()),
-        *(f"next: {step}" for step in done.next_steps),
-        *([find_out] if stale else ()),
-        *back,
-        one_line(result),
-    ]
+    lines = []
+    if verbose:
+        lines.append(one_line(f"{done.leader.address} {done.evidence}"))
+    lines += [f"next: {step}" for step in done.next_steps]
+    if stale:
+        lines.append(find_out)
+    return [*lines, *back, one_line(result)]
 
 
 def may_be_new_in_words(
@@ -116,14 +114,16 @@ def may_be_new_in_words(
 
     Args:
         error: the error of the restore. Its hint says what to do.
-        before: the name of the overwritten cluster, as the server reports it. May be empty.
+        old_cluster_name: the name of the overwritten cluster, as the server reported it. May be empty.
         safety_key: the key of the safety backup. Empty without one.
-        back: the commands that restore the old data.
-        find_out: the command that finds out whose data the server has.
+        undo_lines: the commands that restore the old data.
+        find_out_line: the command that checks which data the server has.
     """
-    named = f" of the cluster {one_line(before)}" if before else ""
-    kept = [f"the old data{named} is in the safety backup {safety_key}"]
-    return [f"next: {error.hint}", *(kept if safety_key else []), *back, find_out]
+    lines = [f"next: {error.hint}"]
+    if safety_key:
+        of_cluster = f" of the cluster {one_line(before)}" if before else ""
+        lines.append(f"the old data{of_cluster} is in the safety backup {safety_key}")
+    return [*lines, *back, find_out]
 
 
 def init_proposal_in_words(proposal: InitProposal, now: datetime, *, verbose: bool) -> list[str]:

@@ -86,7 +86,7 @@ def restore(
     dry_run: bool,
     output: str,
 ) -> int:
-    """Show what is overwritten, ask, create the document, and follow it. Returns the exit code."""
+    """Show the plan, prompt, create the OpenBaoRestore, and wait for it. Returns the exit code."""
     check_options()
     check_choice(choice)
     if not source.cluster:
@@ -97,22 +97,23 @@ def restore(
         hint = "confirm with --yes, or see what would happen with --dry-run"
         raise ConfigurationError(DOING, "there is no terminal to ask for confirmation", hint=hint)
     now = datetime.now(UTC)
-    found = _find(manager, source.cluster)
-    wanted = document_of(found.document, choice, now, source.target_name)
-    document = with_api(manager, lambda api: fit_to_crd(api, found.known, wanted))
-    require_manager(manager, found.known, f"restore {found.named}")
-    for line in _in_words(found, document, now):
+    cluster = _find(manager, source.cluster)
+    draft = document_of(cluster.document, choice, now, source.target_name)
+    document = with_api(manager, lambda api: fit_to_crd(api, cluster.known, draft))
+    require_manager(manager, cluster.known, f"restore {cluster.named}")
+    for line in _in_words(cluster, document, now):
         print_message(line)
     if dry_run:
         _report_dry_run(document, output)
         return 0
     with stopped_by_signals() as stop:
-        if not yes and not ask(question_for(found.named), {found.named, found.known.name, "yes"}, stop):
-            doing = f"restore {found.named}"
+        accepted_answers = {cluster.named, cluster.known.name, "yes"}
+        if not yes and not ask(question_for(cluster.named), accepted_answers, stop):
+            doing = f"restore {cluster.named}"
             raise ConfigurationError(doing, "the restore was not confirmed", hint="nothing was changed")
         stop.raise_if_cancelled()
         status = with_api(manager, lambda api: _carry_out(api, document, stop))
-    return _report_end(source, found, document, status, output)
+    return _report_end(source, cluster, document, status, output)
 
 
 def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
@@ -123,60 +124,68 @@ def _find(manager: ManagerSelection, cluster: str) -> _ClusterToRestore:
             hint = "list the clusters with kubectl get baoc -A"
             raise ConfigurationError(f"restore {cluster}", "there is no such cluster", hint=hint) from error
 
-    known = with_api(manager, get)
-    document, problems = known.read_document()
+    cached = with_api(manager, get)
+    document, problems = cached.read_document()
     if document is None:
         raise DocumentError(f"restore {cluster}", problems)
-    return _ClusterToRestore(known, document)
+    return _ClusterToRestore(cached, document)
 
 
 def document_of(
     cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None = None
 ) -> Json:
-    """The OpenBaoRestore for these options. Raises DocumentError if no Job can execute it."""
-    names, deadline = cluster.metadata, ceil(deadline_of(choice).total_seconds())
-    expected = {
+    """Build the OpenBaoRestore for these options. Raises DocumentError if no Job can execute it."""
+    metadata = cluster.metadata
+    deadline = ceil(deadline_of(choice).total_seconds())
+    optional_fields = {
         "expectedDigest": f"sha256:{choice.sha256.lower().removeprefix('sha256:')}" if choice.sha256 else "",
         "targetName": target,
         "expectedVersion": choice.version,
         "expectedClusterID": choice.cluster_id,
     }
+    source = {
+        **_which(cluster, choice, now, target),
+        **{name: value for name, value in optional_fields.items() if value},
+    }
+    spec: dict[str, Any] = {"cluster": metadata.name, "source": source}
+    if choice.identity_secret:
+        spec["identitySecretRef"] = {"name": choice.identity_secret}
+    if choice.force:
+        spec["force"] = True
+    if choice.accept_other_keys:
+        spec["acceptOtherKeys"] = True
+    if choice.initialize:
+        spec["initialize"] = True
+    elif not choice.safety:
+        spec["safetyBackup"] = False
+    if choice.deadline:
+        spec["activeDeadlineSeconds"] = deadline
     document = {
         "apiVersion": cluster.api_version,
         "kind": "OpenBaoRestore",
         "metadata": {
-            "name": f"{names.name[:47].rstrip('-.')}-{now:%Y%m%d-%H%M%S}",
-            "namespace": names.namespace,
+            "name": f"{metadata.name[:47].rstrip('-.')}-{now:%Y%m%d-%H%M%S}",
+            "namespace": metadata.namespace,
             "labels": NOT_TO_BE_MADE_ANEW,
         },
-        "spec": {
-            "cluster": names.name,
-            "source": {
-                **_which(cluster, choice, now, target),
-                **{name: value for name, value in expected.items() if value},
-            },
-            **({"identitySecretRef": {"name": choice.identity_secret}} if choice.identity_secret else {}),
-            **({"force": True} if choice.force else {}),
-            **({"acceptOtherKeys": True} if choice.accept_other_keys else {}),
-            **({"initialize": True} if choice.initialize else {}),
-            **({} if choice.safety or choice.initialize else {"safetyBackup": False}),
-            **({"activeDeadlineSeconds": deadline} if choice.deadline else {}),
-        },
+        "spec": spec,
     }
     try:
         problems = restore_problems(parse_restore(document, strict=True), cluster)
     except DocumentError as error:
         problems = error.problems
     if problems:
-        raise _refusal(f"restore {names.namespace}/{names.name} in a Job", problems)
+        raise _refusal(f"restore {metadata.namespace}/{metadata.name} in a Job", problems)
     return document
 
 
 def _refusal(doing: str, problems: Sequence[Problem]) -> DocumentError:
-    """The error in the terms of what the user can correct: an option, or the OpenBaoCluster."""
-    named = [_as_option(problem) for problem in problems]
-    wrong = (problem.path if problem.path.startswith("--") else "the OpenBaoCluster" for problem in named)
-    return DocumentError(doing, named, hint=f"correct {' and '.join(dict.fromkeys(wrong))}")
+    """Build an error that names what the user can correct: an option, or the OpenBaoCluster."""
+    reworded = [_as_option(problem) for problem in problems]
+    culprits = (
+        problem.path if problem.path.startswith("--") else "the OpenBaoCluster" for problem in reworded
+    )
+    return DocumentError(doing, reworded, hint=f"correct {' and '.join(dict.fromkeys(culprits))}")
 
 
 def _as_option(problem: Problem) -> Problem:
@@ -188,7 +197,9 @@ def _as_option(problem: Problem) -> Problem:
 
 
 def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target: str | None) -> Json:
-    names, backup = cluster.metadata, cluster.spec.backup
+    """Return the field of `spec.source` that selects the backup: `latest`, `before` or `key`."""
+    metadata = cluster.metadata
+    backup = cluster.spec.backup
     if choice.latest:
         return {"latest": True}
     if choice.before:
@@ -197,17 +208,17 @@ def _which(cluster: OpenBaoCluster, choice: RestoreChoice, now: datetime, target
         return {"key": choice.key}
     # `restore_problems` reports an unknown target.
     store = backup.at(target).target if target and target in backup.target_names else backup.target
-    prefix = cluster_prefix(backup.target.path_prefix, names.namespace, names.name)
+    prefix = cluster_prefix(backup.target.path_prefix, metadata.namespace, metadata.name)
     return {"key": key_to_restore(choice.key, store, prefix, backup)}
 
 
-# --- the question to a person -------------------------------------------------------------------
+# --- the confirmation prompt -------------------------------------------------------------------
 
 
 def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterator[str]:
     spec = document["spec"]
-    does = "initialises an empty server of" if spec.get("initialize") else "overwrites everything in"
-    yield f"This restore {does} the cluster {found.named}"
+    action = "initialises an empty server of" if spec.get("initialize") else "overwrites everything in"
+    yield f"This restore {action} the cluster {found.named}"
     yield pair_in_words("backup", _backup_in_words(found, spec["source"], now))
     if target := spec["source"].get("targetName"):
         yield pair_in_words("target", target)
@@ -229,20 +240,25 @@ def _in_words(found: _ClusterToRestore, document: Json, now: datetime) -> Iterat
     yield pair_in_words("safety backup", "taken first" if takes_safety_backup else "NONE")
     if not takes_safety_backup:
         yield f"warning: {NO_SAFETY_BACKUP}"
-    cluster = found.document.spec
-    if cluster.connection is not None or cluster.replicas > 1:
+    cluster_spec = found.document.spec
+    if cluster_spec.connection is not None or cluster_spec.replicas > 1:
         restart = IF_SEVERAL if spec.get("force") else IF_ANY  # another cluster's backup needs force
         yield f"warning: {restart}; without an automatic seal, each must then be unsealed"
 
 
 def _report_dry_run(document: Json, output: str) -> None:
-    """The API server has accepted the document in a dry run of its own. Only a Job can check more."""
-    names = document["metadata"]
+    """Print the result of a dry run.
+
+    The API server has accepted the document in its own dry run. Only a Job could check more.
+    """
+    metadata = document["metadata"]
     print_message(NOT_CHECKED + _ONLY_IN_JOB)
     if output == "json":
         print_json({"dryRun": True, "document": document, "notChecked": [_ONLY_IN_JOB]})
     else:
-        write_out(f"the OpenBaoRestore {names['namespace']}/{names['name']} would be created; {DRY_RUN}")
+        write_out(
+            f"the OpenBaoRestore {metadata['namespace']}/{metadata['name']} would be created; {DRY_RUN}"
+        )
 
 
 def _backup_in_words(found: _ClusterToRestore, source: Mapping[str, Any], now: datetime) -> str:
@@ -251,18 +267,19 @@ def _backup_in_words(found: _ClusterToRestore, source: Mapping[str, Any], now: d
         return f"the one whose ID starts with {name}" if is_id(name) else str(source["key"])
     if "before" in source:
         return f"the newest good backup until {source['before']}"
-    good = found.known.read_status().last_successful_backup
-    if good is None:
+    last = found.known.read_status().last_successful_backup
+    if last is None:
         return "the newest good backup; the manager knows of none"
-    about = f"{good.key}, {size_in_words(good.size)}, {age_in_words(good.time, now)}"
-    return f"the newest good backup; the manager last saw {about}"
+    details = f"{last.key}, {size_in_words(last.size)}, {age_in_words(last.time, now)}"
+    return f"the newest good backup; the manager last saw {details}"
 
 
 # --- the document, from its creation to its end ------------------------------------------------
 
 
 async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> RestoreStatus:
-    namespace, name = document["metadata"]["namespace"], document["metadata"]["name"]
+    namespace = document["metadata"]["namespace"]
+    name = document["metadata"]["name"]
     kind = (document["apiVersion"], RESTORES[1])
     await api.create(kind, namespace, document)
     print_message(f"created the OpenBaoRestore {namespace}/{name}")
@@ -271,14 +288,17 @@ async def _carry_out(api: KubernetesApi, document: Json, stop: Cancellation) -> 
     except (InterruptedRunError, KubernetesError) as error:
         print_message(f"To follow it, run: kubectl -n {namespace} get obrestore {name} -o wide --watch")
         hint = "the restore continues without this command: do not run it again"
-        ending = InterruptedRunError if isinstance(error, InterruptedRunError) else RestoreUnknownError
-        raise ending(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
+        error_class = InterruptedRunError if isinstance(error, InterruptedRunError) else RestoreUnknownError
+        raise error_class(f"follow the restore {namespace}/{name}", error.why, hint=hint) from error
 
 
 async def _follow(
     api: KubernetesApi, kind: Kind, namespace: str, name: str, stop: Cancellation
 ) -> RestoreStatus:
-    begun, reported, status = datetime.now(UTC), "", RestoreStatus()
+    """Poll the restore until it completes or fails, and print each new status message."""
+    started = datetime.now(UTC)
+    last_message = ""
+    status = RestoreStatus()
     while status.phase not in FINAL_PHASES:
         stop.raise_if_cancelled()
         try:
@@ -289,12 +309,12 @@ async def _follow(
         except KubernetesError as error:
             if not error.transient:  # the restore outlasts an outage of the API server
                 raise
-        words = f"{status.phase}: {as_options(status.message)}" if status.message else ""
-        if not words and datetime.now(UTC) - begun > UNSEEN:
-            words = f"no manager has started it yet; check that one is running; {ROLE_REMEDY}"
-        if words != reported and status.phase not in FINAL_PHASES:
-            print_message(words)
-            reported = words
+        message = f"{status.phase}: {as_options(status.message)}" if status.message else ""
+        if not message and datetime.now(UTC) - started > UNSEEN:
+            message = f"no manager has started it yet; check that one is running; {ROLE_REMEDY}"
+        if message != last_message and status.phase not in FINAL_PHASES:
+            print_message(message)
+            last_message = message
         await asyncio.sleep(WAIT_STEP if status.phase not in FINAL_PHASES else 0)
     return status
 
@@ -302,22 +322,23 @@ async def _follow(
 def _report_end(
     source: ClusterSelection, found: _ClusterToRestore, document: Json, status: RestoreStatus, output: str
 ) -> int:
-    names = document["metadata"]
+    """Print the final status of the restore, and return the exit code."""
+    metadata = document["metadata"]
     if output == "json":
-        print_json({"namespace": names["namespace"], "name": names["name"], "status": status})
-    well = status.phase is RestorePhase.COMPLETED
+        print_json({"namespace": metadata["namespace"], "name": metadata["name"], "status": status})
+    succeeded = status.phase is RestorePhase.COMPLETED
     complete = status.condition("RestoreComplete")
     reason = status.reason or (complete.reason if complete else "")  # the OpenBao operator's CRD drops it
     for warning in warnings_of(status):
         print_message(f"warning: {for_command(warning, source)}")
-    if not well:
+    if not succeeded:
         print_run_error(reason, for_command(status.message, source))
     elif output != "json":
         for line in next_steps(status):
             write_out(line)
     for line in (*find_out(status), *way_back(found.document, source, status)):
         print_message(line)
-    if well:
+    if succeeded:
         if output != "json":
             write_out(result_in_words(status, source))
         return 0

@@ -1,4 +1,4 @@
-"""The origin of a restore: a Job or a person. They differ in settings, confirmation and output."""
+"""A request to restore, from a Job or the user. The two differ in settings, confirmation and output."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from bao_backup.terminal.warnings import collecting_warnings
 class RestoreOrder(ABC):
     """The settings of a restore, its confirmation, and the last lines of its output."""
 
-    #: The warnings that a person was shown with the proposal. They are not repeated.
+    #: The warnings that were shown with the proposal. They are not repeated.
     seen: tuple[str, ...] = ()
     #: Whether it only checks, and shows what it would do.
     dry_run: bool = False
@@ -30,40 +30,43 @@ class RestoreOrder(ABC):
 
     @property
     def advice(self) -> Advice:
-        """Words the way to another target."""
+        """The formatter for hints, such as how to read from another target."""
         return DocumentAdvice()
 
     def reword(self, message: str) -> str:
-        """The message in the terms of whoever asked for the restore."""
+        """Translate a message into the requester's terms: options or document fields."""
         return message
 
     def collect_warnings(self) -> AbstractContextManager[None]:
-        """Around the run. A person sees the warnings that are reported on the way, so none is collected."""
+        """Return a context manager that collects the warnings reported during the run.
+
+        The default collects nothing, since the user sees them as they occur.
+        """
         return nullcontext()
 
     def record(self, ended: RestoreOutcome) -> Sequence[str]:  # noqa: ARG002
-        """Leave the warnings with the manager, unless it reads the result. Returns what went wrong."""
+        """Save the warnings for a manager that does not read the result. Returns any failure messages."""
         return ()
 
     def key_check(self, reporter: ScopedReporter) -> CheckKeys | None:  # noqa: ARG002
-        """Reads and checks the unseal keys for new servers. None if none are given."""
+        """Return a function that reads and checks the unseal keys, or None if no keys are given."""
         return None
 
     @abstractmethod
     def load(self) -> RestoreSettings:
-        """The settings."""
+        """Load the restore's settings."""
 
     @abstractmethod
     def agree(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
-        """Show the proposal, and ask for confirmation. Raises an error without it."""
+        """Show the proposal, and obtain confirmation. Raises if the restore is not confirmed."""
 
     @abstractmethod
     def hold(self) -> AbstractContextManager[None]:
-        """Hold the operation lock inside."""
+        """Return a context manager that holds the operation lock."""
 
     @abstractmethod
     def ending(self, ended: RestoreOutcome) -> list[str]:
-        """The last lines of the output, besides errors and warnings."""
+        """Return the final lines of output, excluding errors and warnings."""
 
 
 class JobOrder(RestoreOrder):
@@ -80,7 +83,8 @@ class JobOrder(RestoreOrder):
 
     def agree(self, proposal: Proposal, stop: Cancellation, reporter: ScopedReporter) -> None:
         stop.raise_if_cancelled()
-        with collecting_warnings():  # apart from the run's: the result has those that still hold at its end
+        # Keep these warnings out of the run's collection: the result has those that still apply at the end.
+        with collecting_warnings():
             for line in proposal.lines():
                 reporter.report(as_fields(line))
 

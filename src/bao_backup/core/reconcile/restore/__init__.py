@@ -1,4 +1,4 @@
-"""The manager's decision for an `OpenBaoRestore`: when to start its run, and what its end means.
+"""The manager's decisions for an `OpenBaoRestore`: when to start its run, and what its result means.
 
-Never carries out what it decides, and never starts a restore twice. Start with `observed`, then `decide`.
+Never executes what it decides, and never starts a restore twice. Start with `observed`, then `decide`.
 """

@@ -1,4 +1,4 @@
-"""The manager's decision for an OpenBaoRestore: from what is observed, and the time, what to do next.
+"""Decides the manager's next step for an OpenBaoRestore, from its observed state and the time.
 
 `decide_restore` is level-triggered, as `decide` is. The phases of a restore are Pending, Validating, Running,
 and Completed or Failed. In Validating it waits until nothing else works on the cluster, takes the cluster's
@@ -36,11 +36,11 @@ from bao_backup.core.reconcile.restore.preflight import LOCKED, restore_prefligh
 from bao_backup.core.reconcile.restore.run_ended import end_of_run, fail, lost, restart_events
 from bao_backup.core.reconcile.restore.warnings import warning_events
 
-#: A restore that waits is decided on again after so long, if nothing happens before.
+#: A waiting restore is reconciled again after this delay, unless something happens earlier.
 REQUEUE_AFTER = timedelta(seconds=60)
-#: The same after an action, whose effect is soon to be observed.
+#: The shorter delay after an action, whose effect should be visible soon.
 REQUEUE_AFTER_ACTION = timedelta(seconds=1)
-#: A restore begins within so long after its creation, or never: whoever asked for it may have forgotten it.
+#: A restore fails unless it starts within this time of its creation: its author may have forgotten it.
 LONGEST_WAIT = timedelta(days=1)
 
 OVERRIDE = "OperationLockOverride"
@@ -80,29 +80,30 @@ def decide_restore(observed: ObservedRestore, now: datetime) -> RestoreDecision:
     if _is_carried_out_by_another(observed):
         lock = observed.cluster.lock if observed.cluster else None
         return RestoreDecision(status=observed.status, lock=lock)
-    run, released = observed.run, observed.status.phase is RestorePhase.RUNNING
+    run = observed.run
+    released = observed.status.phase is RestorePhase.RUNNING
     if released and (run is None or _is_another(observed.status, run)):
         return _end(observed, *lost(observed, now))
     if run is not None and (released or not run.held):
         return _follow(observed, run, now)
     if observed.document is None:
-        words = describe_problems(observed.problems)
-        return _end(observed, *fail(observed, "InvalidDocument", words, now), *_discard_held(run))
+        status, event = fail(observed, "InvalidDocument", describe_problems(observed.problems), now)
+        return _end(observed, status, event, *_discard_held(run))
     return _validate(observed, observed.document, now)
 
 
 def _is_carried_out_by_another(observed: ObservedRestore) -> bool:
-    """Whether another manager works on it, as its run or its phase shows.
+    """Whether the restore's run or phase shows that another manager is executing it.
 
     Only the manager of a newer release writes the phase Unknown.
     """
-    theirs = observed.namesake is not None and not observed.namesake.ours
+    has_foreign_run = observed.namesake is not None and not observed.namesake.ours
     phase = observed.status.phase
-    return phase is RestorePhase.UNKNOWN or (phase is RestorePhase.RUNNING and theirs)
+    return phase is RestorePhase.UNKNOWN or (phase is RestorePhase.RUNNING and has_foreign_run)
 
 
 def _is_another(status: RestoreStatus, run: Run) -> bool:
-    """Whether this is not the run that was released.
+    """Whether `run` has a different uid than the run that was released.
 
     A manager may have created it before it noticed that it lost the leadership.
     """
@@ -113,8 +114,11 @@ def _is_another(status: RestoreStatus, run: Run) -> bool:
 
 
 def _validate(observed: ObservedRestore, document: OpenBaoRestore, now: datetime) -> RestoreDecision:
-    if refusal := _refusal(observed, now):
-        return _end(observed, *fail(observed, *refusal, now), *_discard_held(observed.run))
+    """Reject the restore, make it wait, or take the lock and create its suspended run."""
+    if rejection := _refusal(observed, now):
+        reason, message = rejection
+        status, event = fail(observed, reason, message, now)
+        return _end(observed, status, event, *_discard_held(observed.run))
     status, events = _accept(observed, document, now)
     blocked = restore_preflight(observed, document)
     if blocked is not None:
@@ -128,20 +132,20 @@ def _validate(observed: ObservedRestore, document: OpenBaoRestore, now: datetime
         # The run is held, and the lock is ours.
         decision = _follow(replace(observed, status=status), observed.run, now)
         return replace(decision, events=(*events, *decision.events))
-    run = restore_run_name(observed.name)
-    status = replace(status, reason="", message=f"the run {run} is being started")
+    run_name = restore_run_name(observed.name)
+    status = replace(status, reason="", message=f"the run {run_name} is being started")
     status = _not_complete(observed, status, "RestoreStarting", now)
     return RestoreDecision(
         status=status,
         events=events,
         lock=lock,
-        actions=(*actions, StartRestore(name=run)),
+        actions=(*actions, StartRestore(name=run_name)),
         wake=now + REQUEUE_AFTER_ACTION,
     )
 
 
 def _refusal(observed: ObservedRestore, now: datetime) -> tuple[str, str] | None:
-    """The reason and the message if the restore may do something else than its author wants today."""
+    """Return (reason, message) if the restore may no longer do what its author intends, or else None."""
     if _was_changed(observed):
         return CHANGED, _CHANGED_MESSAGE
     if observed.copied and observed.status.phase is RestorePhase.PENDING:
@@ -159,29 +163,29 @@ def _was_changed(observed: ObservedRestore) -> bool:
     A deletion gives the document a new generation, too, and is not a change.
     """
     condition = observed.status.condition(COMPLETE)
-    accepted = condition.observed_generation if condition is not None else 0
+    accepted_generation = condition.observed_generation if condition is not None else 0
     validating = observed.status.phase is RestorePhase.VALIDATING
-    return validating and not observed.leaving and 0 < accepted < observed.generation
+    return validating and not observed.leaving and 0 < accepted_generation < observed.generation
 
 
 def _accept(
     observed: ObservedRestore, document: OpenBaoRestore, now: datetime
 ) -> tuple[RestoreStatus, tuple[RecordEvent, ...]]:
-    """Accept a valid document: report its beginning, and the fields that have no effect here."""
+    """Move a valid document to the phase Validating, with events for that and for any ignored fields."""
     status = observed.status
     if status.phase is RestorePhase.VALIDATING:
         return status, ()
     key = status.snapshot_key or document.spec.source.key
     status = replace(status, phase=RestorePhase.VALIDATING, snapshot_key=key)
-    begun = (
+    events = (
         RecordEvent(reason="RestoreValidationStarted", message=f"of the cluster {document.spec.cluster}"),
     )
     if not document.ignored:
-        return status, begun
-    words = f"the document is valid; ignored fields: {', '.join(document.ignored)}"
-    condition = _condition(observed, "DocumentValid", "True", "FieldIgnored", words, now)
+        return status, events
+    message = f"the document is valid; ignored fields: {', '.join(document.ignored)}"
+    condition = _condition(observed, "DocumentValid", "True", "FieldIgnored", message, now)
     status = replace(status, conditions=conditions_with(status.conditions, condition))
-    return status, (*begun, RecordEvent(reason="FieldIgnored", message=words, warning=True))
+    return status, (*events, RecordEvent(reason="FieldIgnored", message=message, warning=True))
 
 
 def _wait(
@@ -191,15 +195,16 @@ def _wait(
     blocked: Blocked,
     now: datetime,
 ) -> RestoreDecision:
-    """Wait without the lock and without a run, so that what it waits for can go on."""
-    reported = observed.status.reason == blocked.reason
+    """Wait for the blocker. Releases the lock and discards a held run, so that the blocker can proceed."""
+    already_reported = observed.status.reason == blocked.reason
     status = replace(status, reason=blocked.reason, message=f"waiting: {blocked.message}")
     status = _not_complete(observed, status, blocked.reason, now)
-    if blocked.reason == LOCKED and not reported:
+    if blocked.reason == LOCKED and not already_reported:
         events += (RecordEvent(reason="OperationLockBlocked", message=blocked.message, warning=True),)
-    namesake, actions = observed.namesake, _discard_held(observed.run)
-    if namesake is not None and namesake.ours and (namesake.held or namesake.state is RunState.FINISHED):
-        actions += (DiscardRun(name=namesake.name),)
+    conflict = observed.namesake
+    actions = _discard_held(observed.run)
+    if conflict is not None and conflict.ours and (conflict.held or conflict.state is RunState.FINISHED):
+        actions += (DiscardRun(name=conflict.name),)
     wake = now + (REQUEUE_AFTER_ACTION if actions else REQUEUE_AFTER)
     return RestoreDecision(
         status=status, events=events, lock=_released_lock(observed), actions=actions, wake=wake
@@ -209,51 +214,56 @@ def _wait(
 def _take_lock(
     observed: ObservedRestore, status: RestoreStatus, before: OperationLock | None, now: datetime
 ) -> tuple[RestoreStatus, OperationLock, tuple[RestoreAction, ...]]:
-    """Take the lock: a free one, or with `overrideOperationLock` another holder's, and report that."""
+    """Take the operation lock. If it has a holder (`overrideOperationLock`), report the override."""
     lock = _our_lock(observed, now)
     if before is None:
         # The other holder released the lock before it was overridden.
-        kept = tuple(c for c in status.conditions if c.type != OVERRIDE)
+        kept = tuple(condition for condition in status.conditions if condition.type != OVERRIDE)
         return replace(status, conditions=kept), lock, ()
-    words = f"the operation lock of {before.holder} for {before.operation} was taken by force"
-    condition = _condition(observed, OVERRIDE, "True", "OperationLockOverridden", words, now)
+    message = f"the operation lock of {before.holder} for {before.operation} was taken by force"
+    condition = _condition(observed, OVERRIDE, "True", "OperationLockOverridden", message, now)
     status = replace(status, conditions=conditions_with(status.conditions, condition))
-    return status, lock, (RecordEvent(reason=OVERRIDE, message=words, warning=True),)
+    return status, lock, (RecordEvent(reason=OVERRIDE, message=message, warning=True),)
 
 
 # --- the run -----------------------------------------------------------------------------------
 
 
 def _follow(observed: ObservedRestore, run: Run, now: datetime) -> RestoreDecision:
-    """Follow the run that exists: suspended, running or finished."""
+    """Update the status from an existing run: release it if held, or end the restore if it has finished."""
     if run.state is RunState.FINISHED:
         return _end(observed, *end_of_run(observed, run, now), DeleteRun(name=run.name))
     lock = observed.cluster.lock if observed.cluster else None
     if observed.cluster is not None and lock is None:
         lock = _our_lock(observed, now)  # somebody removed the lock
     actions: tuple[RestoreAction, ...] = ()
-    wake, reason, words = None, "", f"the run {run.name} is under way"
+    wake = None
+    reason = ""
+    message = f"the run {run.name} is under way"
     if run.held and lock is not None and lock.holder == restore_holder(observed.name):
-        actions, wake = (ReleaseRun(name=run.name, uid=run.uid),), now + REQUEUE_AFTER_ACTION
+        actions = (ReleaseRun(name=run.name, uid=run.uid),)
+        wake = now + REQUEUE_AFTER_ACTION
     elif run.held:
-        wake, words = now + REQUEUE_AFTER, f"the run {run.name} waits for the cluster's operation lock"
+        wake = now + REQUEUE_AFTER
+        message = f"the run {run.name} waits for the cluster's operation lock"
     elif run.suspended:
-        words = f"the Job {run.name} was suspended{_SUSPENDED_MESSAGE}"
+        message = f"the Job {run.name} was suspended{_SUSPENDED_MESSAGE}"
     elif run.cannot_start is not None:
-        reason, words = run.cannot_start.reason, run.cannot_start.message
+        reason = run.cannot_start.reason
+        message = run.cannot_start.message
     status = replace(
         observed.status,
         phase=RestorePhase.RUNNING,
         start_time=observed.status.start_time or now,
         run_uid=observed.status.run_uid or run.uid,
         reason=reason,
-        message=words,
+        message=message,
     )
     events: tuple[RecordEvent, ...] = ()
     if observed.status.phase is not RestorePhase.RUNNING:
         events += (RecordEvent(reason="RestoreStarted", message=run.name),)
     if reason not in {"", observed.status.reason}:
-        events += (cannot_start_event(Blocked(reason=reason, message=words)),)
+        events += (cannot_start_event(Blocked(reason=reason, message=message)),)
     return RestoreDecision(
         status=_not_complete(observed, status, "RestoreRunning", now),
         events=events,
@@ -299,10 +309,15 @@ def _our_lock(observed: ObservedRestore, now: datetime) -> OperationLock:
 
 
 def _released_lock(observed: ObservedRestore) -> OperationLock | None:
-    """Release our lock, unless a run of this name is unfinished: its end releases the lock then."""
+    """Return the cluster's lock after this restore lets go of it.
+
+    Another holder's lock is kept. So is our own while a run of this name is unfinished: its end releases it.
+    """
     cluster = observed.cluster
-    if cluster is None or cluster.lock is None or cluster.lock.holder != restore_holder(observed.name):
-        return cluster.lock if cluster is not None else None
+    if cluster is None:
+        return None
+    if cluster.lock is None or cluster.lock.holder != restore_holder(observed.name):
+        return cluster.lock
     return cluster.lock if restore_run_unfinished(cluster, observed.name) else None
 
 

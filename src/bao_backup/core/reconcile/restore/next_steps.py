@@ -1,10 +1,8 @@
-"""What a person must do after a restore with `spec.initialize`, in the terms of Kubernetes.
+"""The next steps in an OpenBaoRestore's status, with commands that are complete enough to paste.
 
-The run knows its servers only by their addresses, and one Service stands for all of them.
-
-The commands that a person runs after a restore whose outcome is in doubt, complete enough to paste.
-
-Where the safety backup of an OpenBaoRestore is, and the document that restores it.
+They cover unsealing or restarting pods after `spec.initialize`, checking an unknown outcome, and undoing a
+restore from its safety backup. The manager adds them because the run knows its servers only by address, and
+one Service stands for all of them.
 """
 
 from __future__ import annotations
@@ -34,19 +32,21 @@ from bao_backup.core.restore.node_commands import (
 from bao_backup.core.restore.outcome import FIND_OUT
 from bao_backup.core.run.outcome import Result
 
-#: The condition with the next step, and the reason of its event. It stays: no manager asks the servers.
+#: The condition with the next step. It is never cleared, since no manager queries the servers.
 ACTION_REQUIRED = "ActionRequired"
-#: Its reasons.
-UNSEAL, RESTART = "UnsealRequired", "RestartRequired"
+#: The reasons of that condition, and of its event.
+UNSEAL = "UnsealRequired"
+RESTART = "RestartRequired"
 #: Precedes the next step in the message. `restore --kubernetes` prints the whole condition in its place.
 NEXT = "; next: "
 
 _START_OVER = "delete the servers' PersistentVolumeClaims and pods, and create another OpenBaoRestore"
-#: No login exists yet with which `restore --find-out` could ask.
+#: Does not suggest `restore --find-out`, for which new servers have no login yet.
 INITIALIZE_UNKNOWN = (
     "it is unknown whether a server was initialised, and whether it has the backup: if bao status says"
     " Initialized false in every pod, create another OpenBaoRestore; an initialised server has the backup if"
-    f" the unseal keys or a login from the time of the backup work on it; otherwise {_START_OVER}"
+    " the unseal keys or a login from the time of the backup work on it;"
+    f" otherwise {_START_OVER}"
 )
 
 #: What `restore --find-out` needs: it runs at a terminal, and cannot use the Job's Secrets.
@@ -65,7 +65,7 @@ def initializes(observed: ObservedRestore) -> bool:
 
 
 def advice_after_failure(observed: ObservedRestore, result: Result) -> str:
-    """What the run's own error cannot know of Kubernetes. Empty: nothing."""
+    """Return a Kubernetes-specific hint for a failed restore with `spec.initialize`, or ""."""
     if not initializes(observed):
         return ""
     if result.reason == InitIncompleteError.reason:
@@ -86,7 +86,7 @@ def advice_after_failure(observed: ObservedRestore, result: Result) -> str:
 
 
 def action_condition(observed: ObservedRestore, result: Result) -> Condition | None:
-    """The condition with the next step after a success, and its commands. None if no step is left."""
+    """Build the ActionRequired condition, or return None if no unseal or restart is needed."""
     if not (result.awaiting_keys or result.restart_required):
         return None
     pod = _restored_pod(observed, result)
@@ -107,7 +107,7 @@ def action_condition(observed: ObservedRestore, result: Result) -> Condition | N
 
 
 def action_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
-    """The event about the next step, for the round in which the restore ends."""
+    """Return the warning event for the ActionRequired condition, if set. Recorded when the restore ends."""
     action = status.condition(ACTION_REQUIRED)
     if action is None:
         return ()
@@ -115,7 +115,7 @@ def action_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
 
 
 def summarize_action(action: Condition) -> str:
-    """The first step on one line, without its commands."""
+    """Return the condition's first step on one line, without its commands."""
     step, has_commands, _ = action.message.partition(":\n")
     return f"{step}; the condition {ACTION_REQUIRED} has the commands" if has_commands else step
 
@@ -150,34 +150,38 @@ def _restart_steps(pod: Pod, product: str) -> str:
 
 
 def find_out_command(observed: ObservedRestore) -> str:
-    """The command that compares the server with the backup. Empty if the documents name no target."""
-    document, cluster, status = observed.document, observed.cluster_document, observed.status
+    """Build the `restore --find-out` command for this restore, or "" if the documents name no target."""
+    document = observed.document
+    cluster = observed.cluster_document
+    status = observed.status
     if document is None or cluster is None:
         return ""
     if (target := source_target(document, cluster, status.snapshot_target)) is None:
         return ""
     source = document.spec.source
     if key := status.snapshot_key or source.key:
-        which = ["--key", key]
-    else:  # by now, the latest backup may be one of the data that is in doubt
-        moment = min(filter(None, (source.before, status.start_time or observed.created)))
-        which = ["--before", moment.astimezone(UTC).isoformat().replace("+00:00", "Z")]
+        options = ["--key", key]
+    else:  # not --latest: by now, that may select a backup taken after this restore
+        started = status.start_time or observed.created
+        cutoff = min(source.before, started) if source.before else started
+        options = ["--before", cutoff.astimezone(UTC).isoformat().replace("+00:00", "Z")]
     keys = [key]
     # The command reads both backups from one target.
     if status.safety_backup_key and safety_target(document, cluster, status.safety_backup_target) == target:
-        which += ["--former", status.safety_backup_key]
+        options += ["--former", status.safety_backup_key]
         keys.append(status.safety_backup_key)
     if document.spec.identity_secret or any(map(is_encrypted, keys)):
-        which += ["--identity", "FILE"]
-    return f"{FIND_OUT} {shlex.join([*_place(observed, target), *which])}"
+        options += ["--identity", "FILE"]
+    return f"{FIND_OUT} {shlex.join([*_place(observed, target), *options])}"
 
 
 def list_safety_backups_command(observed: ObservedRestore) -> str:
-    """The command that lists the safety backups."""
-    document, cluster = observed.document, observed.cluster_document
+    """Build the command that lists the cluster's safety backups."""
+    document = observed.document
+    cluster = observed.cluster_document
     target = safety_target(document, cluster) if document and cluster else None
-    place = _place(observed, target) if target else []
-    return shlex.join(["bao-backup", "list", "--class", "pre-restore", *place])
+    options = _place(observed, target) if target else []
+    return shlex.join(["bao-backup", "list", "--class", "pre-restore", *options])
 
 
 def _place(observed: ObservedRestore, target: Target) -> list[str]:
@@ -186,21 +190,28 @@ def _place(observed: ObservedRestore, target: Target) -> list[str]:
 
 
 def safety_target_name(observed: ObservedRestore, reported: str = "") -> str:
-    """The name of the cluster's target for the safety backup. Empty if that goes to `spec.source.target`.
+    """Return the name of the safety backup's target, or "" if that is `spec.source.target`.
 
-    `reported` is the fallback target that took it, as the run says.
+    `reported` is the fallback target that stored it, according to the run's result.
     """
-    named = observed.document.spec.source.target_name if observed.document else ""
-    return reported or named or ("" if _uses_source_target(observed) else PRIMARY)
+    if reported:
+        return reported
+    if observed.document and observed.document.spec.source.target_name:
+        return observed.document.spec.source.target_name
+    return "" if _uses_source_target(observed) else PRIMARY
 
 
 def describe_way_back(observed: ObservedRestore) -> str:
-    """Where the safety backup is, and how to restore it. All but the source stays: login, force, identity."""
+    """Say where the safety backup is, and how to restore it.
+
+    The suggested document changes only the source, and keeps the login, force and identity.
+    """
     spec = observed.document.spec if observed.document else None
-    key, target = observed.status.safety_backup_key, observed.status.safety_backup_target
-    place = f"the old data is at {key}{_in_target(target)}{TO_GO_BACK}"
+    key = observed.status.safety_backup_key
+    target = observed.status.safety_backup_target
+    prefix = f"the old data is at {key}{_in_target(target)}{TO_GO_BACK}"
     if observed.cluster_document is not None and refuses_safety_backup(observed.cluster_document):
-        return place + BY_FILE
+        return prefix + BY_FILE
     source = f"key: {key}"
     if target not in {"", PRIMARY} or (spec and spec.source.target_name):
         source += f", targetName: {target}"
@@ -209,19 +220,19 @@ def describe_way_back(observed: ObservedRestore) -> str:
         changes += " and the same spec.source.target"
     if is_encrypted(key) and not (spec and spec.identity_secret):
         changes += ", and with spec.identitySecretRef to decrypt it"
-    return f"{place}create this OpenBaoRestore under another name, with {changes}"
+    return f"{prefix}create this OpenBaoRestore under another name, with {changes}"
 
 
 def refuses_safety_backup(cluster: OpenBaoCluster) -> bool:
-    """Whether its restores take only signed backups, and have no key to sign their safety backup."""
+    """Whether the cluster restores only signed backups, but has no key to sign its safety backups."""
     backup = cluster.spec.backup
     return backup is not None and bool(backup.trusted_keys) and backup.signing is None
 
 
 def describe_search(observed: ObservedRestore) -> str:
-    """How to find the safety backup of a run that did not report it."""
-    where = _in_target(safety_target_name(observed))
-    return f"{list_safety_backups_command(observed)} shows the safety backup{where}, if there is one"
+    """Say how to find the safety backup of a run that did not report its key."""
+    in_target = _in_target(safety_target_name(observed))
+    return f"{list_safety_backups_command(observed)} shows the safety backup{in_target}, if there is one"
 
 
 def _in_target(name: str) -> str:

@@ -33,18 +33,18 @@ class ObservedRestore(Value, frozen=True, kw_only=True):
     initialize_pruned: bool = False
     #: The observation of its cluster, as for `decide`. None if there is no such cluster.
     cluster: Observed | None = None
-    #: The cluster's document, or the parts that this restore needs if others are wrong. None if these are
-    #: wrong, too: `cluster_problems` has the reasons.
+    #: The cluster's document, or only the parts that this restore needs if others are invalid. None if those
+    #: are invalid too: `cluster_problems` has the reasons.
     cluster_document: OpenBaoCluster | None = None
     cluster_problems: tuple[Problem, ...] = ()
     #: The run that was started for this document (by uid), until it is deleted.
     run: Run | None = None
-    #: Another run of the same name: of an earlier document, or of another manager.
+    #: Another run with the same name, which belongs to an earlier document or another manager.
     namesake: Run | None = None
 
 
 class RestoreVersions(NamedTuple):
-    """The versions that a write compares with. Only the runtime interprets them."""
+    """The resource versions for conditional writes. Only the runtime interprets them."""
 
     restore: str
     #: Empty when there is no cluster.

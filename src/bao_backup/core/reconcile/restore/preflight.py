@@ -1,4 +1,4 @@
-"""Decides whether a restore must wait: it never runs beside another operation on its cluster."""
+"""Decides whether a restore must wait: it never runs concurrently with another operation on its cluster."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from bao_backup.core.reconcile.backup.preflight import (
 )
 from bao_backup.core.reconcile.restore.observed import ObservedRestore
 
-#: Why a restore waits for another holder of the operation lock.
+#: The reason of a restore that waits for another holder of the operation lock.
 LOCKED = "OperationLocked"
 
 
 def restore_preflight(observed: ObservedRestore, document: OpenBaoRestore) -> Blocked | None:
-    """The first reason why the restore may not begin. None if it may."""
+    """Return the first reason why the restore must wait, or None if it may start."""
     cluster = observed.cluster
     if observed.leaving:
         return Blocked(reason="BeingDeleted", message="the document is being deleted")
@@ -41,10 +41,10 @@ def restore_preflight(observed: ObservedRestore, document: OpenBaoRestore) -> Bl
 def _cluster_usable(observed: ObservedRestore, cluster: Observed) -> Blocked | None:
     if observed.cluster_document is None:
         problems = describe_problems(observed.cluster_problems)
-        words = (
+        message = (
             f"the OpenBaoCluster {cluster.name} is invalid in the parts that this restore needs: {problems}"
         )
-        return Blocked(reason="ClusterInvalid", message=words)
+        return Blocked(reason="ClusterInvalid", message=message)
     if observed.cluster_document.spec.paused:
         return Blocked(reason="Paused", message=f"spec.paused of the OpenBaoCluster {cluster.name} is true")
     if cluster.stopping:
@@ -57,22 +57,26 @@ def _name_free(observed: ObservedRestore) -> Blocked | None:
     if run is None:
         return None
     if not run.ours:
-        words = f"another manager's run has the name {run.name}: remove it, or rename the restore"
-        return Blocked(reason="AnotherManager", message=words)
-    of_whom = f"the run {run.name} of an earlier restore of this name"
+        message = f"another manager's run has the name {run.name}: remove it, or rename the restore"
+        return Blocked(reason="AnotherManager", message=message)
+    earlier_run = f"the run {run.name} of an earlier restore of this name"
     if run.state is RunState.UNFINISHED and not run.held:
-        return Blocked(reason="RestoreInProgress", message=f"{of_whom} is not finished")
-    return Blocked(reason="NameTaken", message=f"{of_whom} must be removed first")
+        return Blocked(reason="RestoreInProgress", message=f"{earlier_run} is not finished")
+    return Blocked(reason="NameTaken", message=f"{earlier_run} must be removed first")
 
 
 def _first_in_line(observed: ObservedRestore, cluster: Observed) -> Blocked | None:
-    """One at a time: by creation, then by name. A run counts though its document is gone."""
-    ours = (observed.created, observed.name)
-    older = [(each.created, each.name) for each in cluster.restores or () if each.name != observed.name]
-    first = min((each for each in older if each < ours), default=None)
-    if first is not None:
-        words = f"the OpenBaoRestore {first[1]} is older, and not finished"
-        return Blocked(reason="RestoreInProgress", message=words)
+    """Block while an older restore, or another restore's run, is unfinished.
+
+    Restores run one at a time, ordered by creation time and name. A run counts even if its document is gone.
+    """
+    position = (observed.created, observed.name)
+    others = [(other.created, other.name) for other in cluster.restores or () if other.name != observed.name]
+    ahead = [other for other in others if other < position]
+    if ahead:
+        _, oldest_name = min(ahead)
+        message = f"the OpenBaoRestore {oldest_name} is older, and not finished"
+        return Blocked(reason="RestoreInProgress", message=message)
     for run in cluster.restore_runs:
         if run.state is RunState.UNFINISHED and run.name != restore_run_name(observed.name):
             return Blocked(reason="RestoreInProgress", message=f"the run {run.name} is not finished")
@@ -80,7 +84,7 @@ def _first_in_line(observed: ObservedRestore, cluster: Observed) -> Blocked | No
 
 
 def _no_backup(cluster: Observed) -> Blocked | None:
-    """Wait for a running backup, even with an override: that is only for dead locks."""
+    """Block while a backup runs, even with `overrideOperationLock`, which is only for stale locks."""
     attempt = cluster.status.attempt
     running = next((run.name for run in cluster.runs if run.state is RunState.UNFINISHED), "")
     if not running and attempt is not None and attempt.under_way:
@@ -98,8 +102,8 @@ def _lock_free(observed: ObservedRestore, document: OpenBaoRestore, cluster: Obs
     lock = cluster.lock
     if lock is None or lock.holder == restore_holder(observed.name):
         return None
-    alive = any(each.name == restore_holding(lock) for each in cluster.restores or ())
-    if document.spec.override_operation_lock and not alive:
+    held_by_live_restore = any(restore.name == restore_holding(lock) for restore in cluster.restores or ())
+    if document.spec.override_operation_lock and not held_by_live_restore:
         return None
     return Blocked(
         reason=LOCKED, message=f"{lock.holder} holds the cluster's operation lock for {lock.operation}"

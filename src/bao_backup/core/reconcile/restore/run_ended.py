@@ -1,4 +1,4 @@
-"""The status of a restore that ended: what happened, the way back, and what to do next."""
+"""Builds the final status of a restore: what happened, how to undo it, and what to do next."""
 
 from __future__ import annotations
 
@@ -34,8 +34,10 @@ from bao_backup.core.text import size_in_words
 
 #: The reason of a run that ended without a result.
 NO_RESULT = "NoResult"
-#: The condition of a restore that left stale standbys, and its reason. It stays: no manager asks the servers.
-RESTART_REQUIRED, STALE_STANDBYS = "RestartRequired", "StaleStandbys"
+#: The condition of a restore that left stale standbys, and its reason. It is never cleared, since no manager
+#: queries the servers.
+RESTART_REQUIRED = "RestartRequired"
+STALE_STANDBYS = "StaleStandbys"
 #: Follows the message of a run that warned.
 SEE_WARNINGS = f"; read the warnings in the condition {RUN_WARNING}"
 _LONGEST_EVENT = 1000
@@ -43,16 +45,16 @@ _NOT_KNOWN = f"it is unknown whether the server applied the snapshot: {RestoreUn
 
 
 def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
-    """The status and the event after the run ended. See also `restart_events`."""
+    """Return the restore's final status and event, from its finished run. See also `restart_events`."""
     result = run.result
     if result is None:
-        words = f"the run {run.name} ended without a result; {_not_known(observed)}"
-        return fail(observed, NO_RESULT, _with_way_back(words, observed), now)
+        message = f"the run {run.name} ended without a result; {_not_known(observed)}"
+        return fail(observed, NO_RESULT, _with_way_back(message, observed), now)
     message = as_fields(result.message)  # the Job's image may be older
     if _is_unknown(result.reason, result) and result.reason != RestoreUnknownError.reason:
         message = f"{message}; {_not_known(observed)}"
-    if advice := advice_after_failure(observed, result):
-        message = f"{message}; {advice}"
+    if hint := advice_after_failure(observed, result):
+        message = f"{message}; {hint}"
     status = replace(
         observed.status,
         start_time=observed.status.start_time or result.started,
@@ -62,8 +64,8 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
         safety_backup_key=result.safety_key,
         safety_backup_target=safety_target_name(observed, result.target) if result.safety_key else "",
     )
-    if warned := warning_condition(observed, result):
-        status = replace(status, conditions=conditions_with(status.conditions, warned))
+    if warning := warning_condition(observed, result):
+        status = replace(status, conditions=conditions_with(status.conditions, warning))
         message += SEE_WARNINGS
     if action := action_condition(observed, result):
         status = replace(status, conditions=conditions_with(status.conditions, action))
@@ -96,7 +98,7 @@ def end_of_run(observed: ObservedRestore, run: Run, now: datetime) -> tuple[Rest
 
 
 def restart_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
-    """The warning about stale standbys, for the round in which the restore ends."""
+    """Return the warning event about stale standbys, if there are any. Recorded when the restore ends."""
     restart = status.condition(RESTART_REQUIRED)
     if restart is None:
         return ()
@@ -104,18 +106,19 @@ def restart_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
 
 
 def in_brief(restart: Condition) -> str:
-    """The first line of that condition, for an event. The commands need their own lines."""
-    rest = f"; the condition {RESTART_REQUIRED} of the OpenBaoRestore has the commands"
-    return restart.message.partition("\n")[0][: _LONGEST_EVENT - len(rest)] + rest
+    """Shorten the RestartRequired condition to one line for an event, leaving out its commands."""
+    suffix = f"; the condition {RESTART_REQUIRED} of the OpenBaoRestore has the commands"
+    first_line = restart.message.partition("\n")[0]
+    return first_line[: _LONGEST_EVENT - len(suffix)] + suffix
 
 
 def lost(observed: ObservedRestore, now: datetime) -> tuple[RestoreStatus, RecordEvent]:
-    """The status and the event after the run disappeared. The restore is never started again."""
-    words = (
+    """Return the final status and event of a restore whose run disappeared. It is never started again."""
+    message = (
         f"the run {restore_run_name(observed.name)} disappeared before it reported a result;"
         f" {_not_known(observed)}"
     )
-    return fail(observed, RestoreUnknownError.reason, _with_way_back(words, observed), now)
+    return fail(observed, RestoreUnknownError.reason, _with_way_back(message, observed), now)
 
 
 def _not_known(observed: ObservedRestore) -> str:
@@ -123,18 +126,18 @@ def _not_known(observed: ObservedRestore) -> str:
 
 
 def _with_way_back(message: str, observed: ObservedRestore) -> str:
-    """The message, with the safety backup of the status, or with the command that finds it."""
+    """Append how to undo the restore or, if its safety backup's key is unknown, how to find that."""
     if observed.status.safety_backup_key:
         return f"{message}; {describe_way_back(observed)}"
     document = observed.document
-    wanted = document is None or document.spec.takes_safety_backup
-    return f"{message}; {describe_search(observed)}" if wanted else message
+    may_have_safety_backup = document is None or document.spec.takes_safety_backup
+    return f"{message}; {describe_search(observed)}" if may_have_safety_backup else message
 
 
 def fail(
     observed: ObservedRestore, reason: str, message: str, ended: datetime, result: Result | None = None
 ) -> tuple[RestoreStatus, RecordEvent]:
-    """The status and the event of a restore that failed for this reason."""
+    """Return the final status and event of a restore that failed for `reason`."""
     if _is_unknown(reason, result):
         complete = ("Unknown", RestoreUnknownError.reason)
     elif reason == RestoreSealedError.reason:
@@ -159,9 +162,12 @@ def _ended(
     ended: datetime,
     complete: tuple[str, str],
 ) -> RestoreStatus:
-    """`complete` is the status and the reason of the condition `RestoreComplete`."""
-    advises_it = any(FIND_OUT in text for text in (message, *warnings_of(observed.status)))
-    if advises_it and (command := find_out_command(observed)):
+    """Build the status of an ended restore, appending the full --find-out command if it is suggested.
+
+    `complete` is the (status, reason) of the condition `RestoreComplete`.
+    """
+    suggests_find_out = any(FIND_OUT in text for text in (message, *warnings_of(observed.status)))
+    if suggests_find_out and (command := find_out_command(observed)):
         message += TO_FIND_OUT + command
     condition = Condition(
         type="RestoreComplete",

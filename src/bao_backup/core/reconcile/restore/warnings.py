@@ -18,12 +18,12 @@ from bao_backup.core.run.outcome import NOT_CHECKED, Result
 #: The type and the reason of the condition, and the reason of the events.
 RUN_WARNING = "RunWarning"
 _WORK = "restore of "
-#: How a result that is too long for a termination message ends its warnings, or one of them.
+#: Matches warnings that were truncated to fit the result into a termination message.
 _SHORTENED = re.compile(r"^and \d+ more$|…$")
 
 
 def warning_condition(observed: ObservedRestore, result: Result) -> Condition | None:
-    """The condition with the result's warnings. None if it has none."""
+    """Build the RunWarning condition from the result's warnings, or return None if it has none."""
     if not result.warnings:
         return None
     lines = [as_fields(warning) for warning in result.warnings]
@@ -41,13 +41,13 @@ def warning_condition(observed: ObservedRestore, result: Result) -> Condition | 
 
 
 def warnings_of(status: RestoreStatus) -> list[str]:
-    """The warnings of a restore that has ended."""
+    """Return the warnings in the status of a restore that has ended."""
     condition = status.condition(RUN_WARNING)
     return condition.message.splitlines() if condition else []
 
 
 def warning_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
-    """One event for each warning, for the round in which the restore ends."""
+    """Return one event for each warning. They are recorded when the restore ends."""
     return tuple(
         RecordEvent(reason=RUN_WARNING, message=warning, warning=not warning.startswith(NOT_CHECKED))
         for warning in warnings_of(status)
@@ -55,10 +55,13 @@ def warning_events(status: RestoreStatus) -> tuple[RecordEvent, ...]:
 
 
 def command_warnings(result: Result) -> RunWarnings:
-    """The warnings of a restore by command, for the status of `serve`. Its time makes each one news."""
-    told = (text for text in result.warnings if not text.startswith(NOT_CHECKED))
+    """Convert the warnings of a restore by command to an entry for the status of `serve`.
+
+    The entry's name contains the time, so that each restore's warnings count as new.
+    """
+    warnings = (text for text in result.warnings if not text.startswith(NOT_CHECKED))
     work = f"{_WORK}{result.finished:%Y-%m-%dT%H:%M:%SZ}"
-    return RunWarnings(work=work, time=result.finished, warnings=tuple(told))
+    return RunWarnings(work=work, time=result.finished, warnings=tuple(warnings))
 
 
 def is_of_restore(work: str) -> bool:
