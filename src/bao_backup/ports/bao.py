@@ -18,7 +18,7 @@ class SnapshotStream(Protocol):
     """The bytes of one snapshot call, as they arrive."""
 
     def __iter__(self) -> Iterator[bytes]:
-        """Fresh chunks of at most 1 MiB.
+        """Yield newly allocated chunks of at most 1 MiB.
 
         Raises SnapshotCutOffError if the connection breaks, SnapshotStalledError if no data arrives within
         the timeout.
@@ -26,14 +26,14 @@ class SnapshotStream(Protocol):
         ...
 
     def close(self) -> None:
-        """End the connection, from any thread; a read under way then raises SnapshotCutOffError."""
+        """Close the connection, from any thread. A read in progress then raises SnapshotCutOffError."""
         ...
 
 
 class CheckedSnapshot(SnapshotStream, Protocol):
     """A snapshot with the leader's data. Before its first chunk, it may raise what `Bao.snapshot` raises."""
 
-    #: The Raft index that it is not behind, or why that could not be learned.
+    #: The Raft index that the snapshot has at least reached, or why that could not be checked.
     leader_check: LeaderCheck
     #: How many snapshots of other nodes were dropped before its first chunk.
     dropped: int
@@ -43,51 +43,53 @@ class Bao(Protocol):
     """One OpenBao or Vault cluster, and at most one login to it. Its token never leaves the adapter."""
 
     def set_pause(self, pause: Callable[[float, str], None]) -> None:
-        """Set how calls wait for a rate limit: it gets seconds and the reason, and may raise to end a call.
+        """Set the function that waits after a rate limit.
 
-        Every call but `restore` is repeated after such a refusal, and raises ServerThrottledError in the end.
+        It receives the seconds and the reason, and may raise to abort the call. Every call except `restore`
+        is retried after a rate limit, and eventually raises ServerThrottledError.
         """
         ...
 
     def route(self, leader: Leader) -> Route:
-        """Whether the leader's address is one node or a load balancer. Needs no login.
+        """Detect whether the leader's address is one node or a load balancer. Needs no login.
 
-        Raises LeaderLostError, or ServerAddressError if several clusters answer there.
+        Raises LeaderLostError, or ServerAddressError if several clusters respond there.
         """
         ...
 
     def prefer(self, address: str) -> None:
-        """Make this the first of the addresses. A new one is added, and may get the token from now on.
+        """Try `address` first from now on. A new address is added, and may then receive the token.
 
         Raises ConfigurationError if it is invalid, or plain HTTP that is not allowed.
         """
         ...
 
     def find_leader(self) -> Leader:
-        """Ask every address once for `sys/health`, and return the active node.
+        """Query `sys/health` once at every address, and return the active node.
 
-        Raises LeaderError (each address with what it answered), ServerUntrustedError when no
-        address answered and at least one certificate did not verify.
+        Raises LeaderError, which lists each address with its response. Raises ServerUntrustedError if no
+        address responded and at least one certificate failed verification.
         """
         ...
 
     def login(self, leader: Leader) -> None:
         """Obtain a token as configured. It stays valid when the leader changes.
 
-        When it raises, an earlier login stays. Raises LoginError when it is refused, LeaderLostError when
+        On failure, an earlier token is kept. Raises LoginError if the login is denied, and LeaderLostError if
         the leader cannot serve it.
         """
         ...
 
     def snapshot(self, leader: Leader) -> CheckedSnapshot:
-        """Begin a snapshot that is not behind the leader, unless `leader.standby`. Returns after the 200.
+        """Request a snapshot, and return its stream once the server has responded with 200.
 
+        Unless `leader.standby` is set, the snapshot is checked to be at least as recent as the leader's data.
         Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError, WrongNodeError or SnapshotError.
         """
         ...
 
     def interrupt(self) -> None:
-        """End a `snapshot` or `restore` call that is under way, from any thread; it then raises.
+        """Abort a `snapshot` or `restore` call in progress, from any thread. That call then raises.
 
         Other calls are short, and not affected. A stream has its own `close`.
         """
@@ -98,38 +100,39 @@ class Bao(Protocol):
         ...
 
     def lifetimes(self) -> Lifetimes:
-        """When the certificates of the calls so far end, and after `revoke` a configured token.
+        """Return the expiry times of the certificates used so far.
 
-        Sends nothing, and never raises.
+        After `revoke`, also includes that of a configured token. Sends nothing, and never raises.
         """
         ...
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:
-        """The rights of the login at each path ("sys/storage/raft/snapshot"). None if the login may not ask.
+        """Return the token's capabilities on each path, or None if it may not look them up.
 
-        The words are the server's: "read", "update", "sudo", "root", "deny". Raises LeaderLostError.
+        A path looks like "sys/storage/raft/snapshot". The capabilities have the server's names: "read",
+        "update", "sudo", "root", "deny". Raises LeaderLostError.
         """
         ...
 
     def seal(self, leader: Leader) -> Seal:
-        """The seal's type and shares. Needs no login. Raises LeaderLostError."""
+        """Fetch the seal's type and shares. Needs no login. Raises LeaderLostError."""
         ...
 
     def server_time(self, leader: Leader) -> datetime | None:
-        """The leader's time, in whole seconds. Needs no login. None if the server does not report it.
+        """Fetch the leader's time in whole seconds, or None if it is not reported. Needs no login.
 
         Raises LeaderLostError.
         """
         ...
 
     def nodes(self) -> tuple[Node, ...]:
-        """The present state of every address. No answer is also a state."""
+        """Fetch the current state of every address. One that does not respond is UNREACHABLE."""
         ...
 
     def login_facts(self, leader: Leader) -> LoginFacts:
-        """Facts about the login's token. A standby forwards the request.
+        """Look up the login token's validity and remaining lifetime. A standby forwards the request.
 
-        Raises LeaderLostError if the server cannot answer now.
+        Raises LeaderLostError if the server cannot respond now.
         """
         ...
 
@@ -145,22 +148,22 @@ class Bao(Protocol):
     def has_marker(self, leader: Leader) -> bool:
         """Whether the server's data has the newest marker of `write_marker`. Needs no login.
 
-        Raises LeaderLostError if the answer is unclear.
+        Raises LeaderLostError if the response is unclear.
         """
         ...
 
     def members(self, leader: Leader) -> tuple[str, ...] | None:
-        """The addresses of all Raft members, from the leader. None if the login may not ask for them.
+        """Fetch the addresses of all Raft members, or None if the token may not list them.
 
-        They only show the number of nodes: connections only go to configured addresses. Raises
-        LeaderLostError.
+        They are never connected to: connections only go to configured addresses. Raises LeaderLostError.
         """
         ...
 
     def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
-        """Read an API path ("sys/mounts") at a node with a configured address, which may not forward it.
+        """Read an API path ("sys/mounts") from one configured node, with forwarding disabled.
 
-        Without `login`, no token is sent. A refusal is an answer. Raises LeaderLostError without one.
+        If `login` is False, no token is sent. An error status is returned like any other response. Raises
+        LeaderLostError if there is no response.
         """
         ...
 
@@ -170,6 +173,6 @@ class Bao(Protocol):
         If `chunks` raises or ends early, the connection is closed, the server applies nothing, and this
         method raises that exception (RestoreCutOffError for an early end). Raises RestoreDeniedError,
         RestoreRefusedError, RestoreCutOffError or LeaderLostError if nothing was applied. Raises
-        RestoreUnknownError if the connection breaks between the last byte and the answer.
+        RestoreUnknownError if the connection breaks between the last byte and the response.
         """
         ...

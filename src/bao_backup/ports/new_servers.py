@@ -13,16 +13,16 @@ from bao_backup.core.snapshot.contents import Seal
 class NewNode(Protocol):
     """One node at one IP address. No call follows a redirect.
 
-    Unless a method says otherwise, it raises LeaderLostError if the node does not answer, RestoreRefusedError
-    if it refuses, and ServerUntrustedError.
+    Unless documented otherwise, methods raise LeaderLostError if the node does not respond,
+    RestoreRefusedError if it rejects the request, and ServerUntrustedError.
     """
 
     def status(self) -> NodeStatus:
-        """The node's present state. No answer is a valid state."""
+        """Fetch the node's current status. A node that does not respond is UNREACHABLE."""
         ...
 
     def is_alone(self) -> bool:
-        """After `initialize`: whether no other node answers at this address, as behind a load balancer."""
+        """Whether this address reaches only this node, unlike a load balancer. Call after `initialize`."""
         ...
 
     def initialize(self, seal: Seal) -> tuple[bytes, ...]:
@@ -41,7 +41,7 @@ class NewNode(Protocol):
         ...
 
     def membership(self) -> Standby:
-        """The leader's id and address in its Raft configuration, and the API address that it advertises."""
+        """Fetch the leader's Raft id, its Raft address, and the API address that it advertises."""
         ...
 
     def load(self, chunks: Iterator[bytes], size: int) -> None:
@@ -57,7 +57,7 @@ class NewNode(Protocol):
         ...
 
     def interrupt(self) -> None:
-        """End the call that is under way. Safe in any thread, and in a signal handler."""
+        """Abort the call in progress. Safe in any thread, and in a signal handler."""
         ...
 
 
@@ -65,9 +65,9 @@ class NewServers(Protocol):
     """The servers at the configured addresses."""
 
     def survey(self) -> tuple[NodeStatus, ...]:
-        """Ask every address and each of its IP addresses, without a secret. Sorted like the addresses."""
+        """Fetch the status at each IP address of every address, in their order. Sends no secret."""
         ...
 
     def node(self, status: NodeStatus) -> NewNode:
-        """The node that gave this answer to `survey`."""
+        """Return a client for the node that `status`, from `fetch_statuses`, describes."""
         ...

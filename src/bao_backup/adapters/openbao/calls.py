@@ -27,8 +27,10 @@ __all__ = ["Reply", "Retries", "ask_once", "call", "connect_to_leader", "exchang
 #: The size limit of a small response, in bytes.
 _ANSWER_LIMIT = 1 << 20
 
-HEALTH, LEADER, SNAPSHOT = "/v1/sys/health", "/v1/sys/leader", "/v1/sys/storage/raft/snapshot"
-#: A node answers these about itself, so they are never kept from a standby.
+HEALTH = "/v1/sys/health"
+LEADER = "/v1/sys/leader"
+SNAPSHOT = "/v1/sys/storage/raft/snapshot"
+#: These report a node's own state, so requests for them are never steered to the leader.
 _OWN_STATE = frozenset({HEALTH, LEADER, "/v1/sys/seal-status"})
 #: The number of attempts to reach the leader through an address that leads to several nodes. A random choice
 #: among three misses it twice in a million times, and among five once in a thousand.
@@ -38,7 +40,7 @@ _STANDBY = {429, 473, 474}
 
 
 class Retries:
-    """Decides whether to repeat one request. That is only done where it has changed nothing."""
+    """Tracks the retries of one request. A request is retried only if it has changed nothing."""
 
     def __init__(self, connection: ServerConnection, method: str, path: str, token: str) -> None:
         self._connection = connection
@@ -50,18 +52,18 @@ class Retries:
         self._attempts = 1
 
     def wanted_after(self, reply: Reply) -> bool:
-        """Whether to repeat it. Then the connection is closed, and a rate limit was waited for."""
-        limited = is_rate_limit(reply, health=self._health)
-        if limited or is_turned_away(reply):
-            pause = pause_after_refusal(
-                self._waited, retry_after(reply), LONGEST_WAIT if limited else BRIEF_WAIT
+        """Return whether to retry after `response`. If so, first close the connection and wait if needed."""
+        rate_limited = is_rate_limit(reply, health=self._health)
+        if rate_limited or is_turned_away(reply):
+            delay = pause_after_refusal(
+                self._waited, retry_after(reply), LONGEST_WAIT if rate_limited else BRIEF_WAIT
             )
-            if pause is None:
+            if delay is None:
                 return False
             self._connection.close()
-            who = "a rate limit" if limited else "a proxy"
-            self._connection.pause(pause, f"{who} rejected a request to {self._connection.place}")
-            self._waited += pause
+            cause = "a rate limit" if rate_limited else "a proxy"
+            self._connection.pause(delay, f"{cause} rejected a request to {self._connection.place}")
+            self._waited += delay
             return True
         if self._health or self._attempts >= NODES_BEHIND_AN_ADDRESS:
             return False
@@ -76,7 +78,7 @@ class Retries:
         return False
 
     def _may_be_behind(self, reply: Reply) -> bool:
-        """Whether a node that lacks a new token or policy, or has just started, would answer so."""
+        """Whether the error may come from a node that has just started, or not seen a new token or policy."""
         if reply.status == 403:
             return self._snapshot or (self._has_token and is_unknown_token(reply))
         return self._reads and reply.status in (500, 502, 503)
@@ -91,7 +93,7 @@ def call(
     body: Mapping[str, object] | None = None,
     more_headers: Mapping[str, str] | None = None,
 ) -> Reply:
-    """Make one small call and close the connection.
+    """Send one small request with retries, and close the connection.
 
     Raises what `ServerConnection` raises.
     """
@@ -106,12 +108,12 @@ def connect_to_leader(connection: ServerConnection) -> None:
 
     A snapshot must not reach a standby: OpenBao's would accept it and seal itself.
 
-    Raises LeaderLostError if only standbys answer, and what `ServerConnection` raises.
+    Raises LeaderLostError if only standbys respond, and what `ServerConnection` raises.
     """
     for _ in range(NODES_BEHIND_AN_ADDRESS):
         connection.connect()
-        reply = exchange(connection, "GET", HEALTH)
-        if reply.status not in _STANDBY:
+        response = exchange(connection, "GET", HEALTH)
+        if response.status not in _STANDBY:
             if connection.sock is None:  # a proxy that closes each connection after one response
                 connection.connect()
             return
@@ -129,21 +131,21 @@ def exchange(
     body: Mapping[str, object] | None = None,
     more_headers: Mapping[str, str] | None = None,
 ) -> Reply:
-    """Make one small call, with `Retries`. The connection stays open unless the server closes it.
+    """Send one small request with retries. The connection stays open unless the server closes it.
 
-    Raises what `ServerConnection` and its `pause` raise.
+    Raises the errors of `ServerConnection` and of its rate limit handler.
     """
     retries = Retries(connection, method, path, token)
     content = msgspec.json.encode(body) if body is not None else None
     while True:
-        sent = {**headers(token), **(more_headers or {})}
+        request_headers = {**headers(token), **(more_headers or {})}
         if path not in _OWN_STATE:
-            sent |= connection.forwarding
+            request_headers |= connection.forwarding
             if connection.to_leader and connection.sock is None:
                 connect_to_leader(connection)
-        reply = ask_once(connection, method, path, content, sent)
-        if not retries.wanted_after(reply):
-            return reply
+        response = ask_once(connection, method, path, content, request_headers)
+        if not retries.wanted_after(response):
+            return response
 
 
 def ask_once(
@@ -155,7 +157,10 @@ def ask_once(
     *,
     limit: int = _ANSWER_LIMIT,
 ) -> Reply:
-    """Send one request with these headers. Raises what `ServerConnection` raises."""
+    """Send one request without retries, and read at most `limit` bytes of the response.
+
+    Raises the errors of `ServerConnection`.
+    """
     if connection.sock is None:
         connection.connect()
     # A server that rejects the client certificate closes the connection while we write. Its reason can be
@@ -167,6 +172,6 @@ def ask_once(
 
 
 def headers(token: str) -> dict[str, str]:
-    """The headers of every request."""
-    always = {"X-Vault-Request": "true", "Accept": "*/*"}
-    return always | {"X-Vault-Token": token} if token else always
+    """Return the headers that every request carries, including the token if there is one."""
+    common = {"X-Vault-Request": "true", "Accept": "*/*"}
+    return common | {"X-Vault-Token": token} if token else common

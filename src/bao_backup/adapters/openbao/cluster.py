@@ -60,12 +60,12 @@ class HttpBao:
     """Calls an OpenBao or Vault cluster over HTTP or HTTPS.
 
     The CA and the credentials are read again for each call that needs them. Every call has its own
-    connection. A call is only repeated here if a rate limit or the wrong node refused it.
+    connection. A call is retried here only if a rate limit or the wrong node rejected it.
 
-    `resolve` returns the IP addresses of a host. By default it is the system's resolver. `answer_seconds` is
-    the time that a server may take to check a complete snapshot of a restore. If a restore is cut off after
-    `long_seconds`, the server's read timeout is a likely cause. `prove_identity` is only called for the login
-    methods of clouds.
+    `resolve` returns the IP addresses of a host. By default it is the system's resolver. `response_timeout`
+    is the seconds that a server may take to check an uploaded snapshot. If an upload is cut off after
+    `slow_upload_seconds`, the server's read timeout is a likely cause. `prove_identity` is only called for
+    the cloud auth methods.
 
     Raises ConfigurationError for an invalid address, and if there is none.
     """
@@ -88,7 +88,8 @@ class HttpBao:
         if not self._endpoints:
             raise ConfigurationError("read the server addresses", "no address is configured")
         self._token: LoginToken | None = None
-        self._marker = self._preferred = ""
+        self._marker = ""
+        self._preferred = ""
         self._interrupt: Callable[[], None] | None = None
         self._pause: Callable[[float, str], None] = sleep
         self._routes: dict[ServerAddress, Route] = {}
@@ -96,11 +97,11 @@ class HttpBao:
         self._chain: tuple[Expiry, ...] = ()
 
     def set_pause(self, pause: Callable[[float, str], None]) -> None:
-        """Set how calls wait for a rate limit."""
+        """Set the function that waits after a rate limit."""
         self._pause = pause
 
     def route(self, leader: Leader) -> Route:
-        """Find out once what the leader's address is. Raises LeaderLostError or LeaderError."""
+        """Detect and cache how the leader's address is routed. Raises LeaderLostError or LeaderError."""
         return self._session(leader).route()
 
     def prefer(self, address: str) -> None:
@@ -110,7 +111,7 @@ class HttpBao:
         self._endpoints = (first, *(endpoint for endpoint in self._endpoints if endpoint != first))
 
     def find_leader(self) -> Leader:
-        """Ask every address once for `sys/health`, and return the active node.
+        """Query `sys/health` once at every address, and return the active node.
 
         Raises LeaderError, ServerUntrustedError, or ConfigurationError for an invalid CA file.
         """
@@ -125,17 +126,17 @@ class HttpBao:
         if auth.method is AuthMethod.TOKEN:
             self._token = read_token(self._settings)
             return
-        sent = read_login(self._settings, self._prove_identity)
+        request = read_login(self._settings, self._prove_identity)
         connection = self._connection(leader)
         doing = f"log in to {connection.place} with {auth.method} at auth/{auth.mount}"
         try:
-            reply = call(connection, "POST", sent.path, body=sent.body)
+            response = call(connection, "POST", request.path, body=request.body)
         except (OSError, http.client.HTTPException) as error:
             raise LeaderLostError(doing, explain(error, self._settings.connect_seconds)) from error
-        self._token = judge_login(doing, reply, sent)
+        self._token = judge_login(doing, response, request)
 
     def snapshot(self, leader: Leader) -> LeaderSnapshot:
-        """Begin a snapshot of the leader's data. Returns after the status 200.
+        """Request a snapshot of the leader's data, and return once the server has responded with 200.
 
         Raises SnapshotDeniedError, LeaderLostError, SnapshotStalledError, SnapshotError, or
         ServerUntrustedError.
@@ -151,7 +152,7 @@ class HttpBao:
         return stream
 
     def interrupt(self) -> None:
-        """End a `snapshot` call that waits for the response's status, or a `restore` call."""
+        """Abort a `snapshot` call that waits for the response's status, or a `restore` call."""
         if (interrupt := self._interrupt) is not None:
             interrupt()
 
@@ -171,19 +172,20 @@ class HttpBao:
         doing = f"revoke the login token at {connection.place}"
         hint = "the token will expire on its own"
         try:
-            reply = call(connection, "POST", "/v1/auth/token/revoke-self", token=token.value, body={})
+            response = call(connection, "POST", "/v1/auth/token/revoke-self", token=token.value, body={})
         except (OSError, http.client.HTTPException) as error:
             raise LoginError(doing, explain(error, self._settings.connect_seconds), hint=hint) from error
-        if reply.status not in (200, 204):
-            raise LoginError(doing, f"the server returned {reply.describe((token.value,))}", hint=hint)
+        if response.status not in (200, 204):
+            raise LoginError(doing, f"the server returned {response.describe((token.value,))}", hint=hint)
 
     def lifetimes(self) -> Lifetimes:
-        """When the certificates of the calls so far end, and after `revoke` a configured token."""
-        token, client = self._token_lifetime.known, expiry_of_client(self._settings.client_certificate[0])
+        """Return the expiry times of the certificates used so far and, after `revoke`, a configured token."""
+        token = self._token_lifetime.known
+        client = expiry_of_client(self._settings.client_certificate[0])
         return Lifetimes(expiries=token.expiries + self._chain + client, warnings=token.warnings)
 
     def capabilities(self, leader: Leader, paths: Sequence[str]) -> Mapping[str, frozenset[str]] | None:
-        """The rights of the login at each path. None if the login may not ask.
+        """Fetch the token's capabilities on each path, or None if it may not look them up.
 
         Raises LeaderLostError, or ServerUntrustedError.
         """
@@ -191,25 +193,25 @@ class HttpBao:
         return ask_capabilities(self._connection(leader), token, paths)
 
     def seal(self, leader: Leader) -> Seal:
-        """The seal's type and shares. Raises LeaderLostError, or ServerUntrustedError."""
+        """Fetch the seal's type and shares. Raises LeaderLostError, or ServerUntrustedError."""
         return ask_seal(self._connection(leader))
 
     def server_time(self, leader: Leader) -> datetime | None:
-        """The time of the leader's clock. Raises LeaderLostError, or ServerUntrustedError."""
+        """Fetch the leader's current time. Raises LeaderLostError, or ServerUntrustedError."""
         return ask_time(self._connection(leader))
 
     def nodes(self) -> tuple[Node, ...]:
-        """Ask every address, and each of its IP addresses, for its state.
+        """Fetch the state at each IP address of every configured address.
 
         A node that applies a snapshot does not respond: it counts as unreachable after `connect_seconds`.
         Raises ConfigurationError for an invalid CA file.
         """
-        found = find_nodes(self._endpoints, self._settings, self._trust(), self._resolve)
-        indirect = {place.endpoint.address for place, route in self._routes.items() if not route.direct}
-        return count_leader_once(found, indirect - {self._preferred})
+        nodes = find_nodes(self._endpoints, self._settings, self._trust(), self._resolve)
+        indirect = {server.endpoint.address for server, route in self._routes.items() if not route.direct}
+        return count_leader_once(nodes, indirect - {self._preferred})
 
     def login_facts(self, leader: Leader) -> LoginFacts:
-        """Facts about the login's token. Raises LeaderLostError, or ServerUntrustedError."""
+        """Look up the login token. Raises LeaderLostError, or ServerUntrustedError."""
         token = self._require_token(f"look up the login token at {leader.address}")
         return ask_for_login(self._connection(leader), token)
 
@@ -220,28 +222,26 @@ class HttpBao:
         """
         token = self._require_token(f"write a marker to {leader.address}")
         connection = self._connection(leader)
-        connection.to_leader = True  # a standby of OpenBao 2.7 answers 500
-        self._marker, lives = write_marker(connection, token, seconds)
-        return lives
+        connection.to_leader = True  # a standby of OpenBao 2.7 responds with 500
+        self._marker, ttl = write_marker(connection, token, seconds)
+        return ttl
 
     def has_marker(self, leader: Leader) -> bool:
         """Whether the server's data has the marker. Raises LeaderLostError, or ServerUntrustedError."""
         if not self._marker:
             raise InternalError(f"look for the marker at {leader.address}", "no marker was written")
         session = self._session(leader)
-        # A node that is behind lacks the marker, or still has it. So all nodes of an address must agree.
-        found = {
-            ask_for_marker(session.connect(), self._marker)
-            for _ in range(SAMPLES if session.is_balanced() else 1)
-        }
-        if len(found) > 1:
+        # A lagging node may not have the marker yet, or may still have it. So all nodes must agree.
+        sample_count = SAMPLES if session.is_balanced() else 1
+        results = {ask_for_marker(session.connect(), self._marker) for _ in range(sample_count)}
+        if len(results) > 1:
             raise LeaderLostError(
                 f"look for the marker at {leader.address}", "the nodes behind that address disagree"
             )
-        return found.pop()
+        return results.pop()
 
     def members(self, leader: Leader) -> tuple[str, ...] | None:
-        """The addresses of the Raft members. None if the login may not ask.
+        """Fetch the addresses of the Raft members, or None if the token may not list them.
 
         Raises LeaderLostError, or ServerUntrustedError.
         """
@@ -249,7 +249,7 @@ class HttpBao:
         return ask_members(self._connection(leader), token)
 
     def read_own(self, node: Leader, path: str, *, login: bool = True) -> OwnAnswer:
-        """Read a path at this very node. Raises LeaderLostError, or ServerUntrustedError."""
+        """Read a path from `node` itself. Raises LeaderLostError, or ServerUntrustedError."""
         token = self._require_token(f"read {path} at {node.address}") if login else ""
         return ask_own(self._connection(node), token, path)
 
@@ -259,7 +259,7 @@ class HttpBao:
         Raises RestoreDeniedError, RestoreRefusedError, RestoreCutOffError, LeaderLostError,
         ServerUntrustedError, RestoreUnknownError, or what `chunks` raises.
         """
-        # Only restores load it.
+        # Imported lazily, since only restores need it.
         from bao_backup.adapters.openbao.restore import LONG_FOR_A_SERVER_SECONDS, send  # noqa: PLC0415
 
         try:
@@ -290,7 +290,7 @@ class HttpBao:
         return self._session(leader).connect()
 
     def _session(self, leader: Leader) -> LeaderSession:
-        """Only a configured address gets a connection and the token."""
+        """Create a session with `leader`. Its address must be configured, since it will get the token."""
         if all(endpoint.address != leader.address for endpoint in self._endpoints):
             raise InternalError(f"connect to {leader.address}", "that address is not configured")
         return LeaderSession(
@@ -301,7 +301,7 @@ class HttpBao:
         self._chain = expiries_of_chain(connection)
 
     def _trust(self) -> ssl.SSLContext:
-        """The TLS context. The CA is read again for each call, because it may be replaced."""
+        """Build the TLS context. The CA is reloaded for each call, because it may be replaced."""
         if self._settings.connection.ca_file or any(endpoint.tls for endpoint in self._endpoints):
             return tls_context(self._settings)
         return ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)  # trusts no certificate

@@ -63,7 +63,7 @@ class ServerAddress:
     ip: str = ""
 
     def __str__(self) -> str:
-        """The address, with the IP address if they differ."""
+        """Format the address, followed by the IP address unless that is its host."""
         return (
             f"{self.endpoint.address} ({self.ip})"
             if self.ip not in ("", self.endpoint.host)
@@ -72,15 +72,15 @@ class ServerAddress:
 
 
 def sleep(seconds: float, _why: str) -> None:
-    """The `pause` of a connection that belongs to no run."""
+    """Sleep after a rate limit. The default handler, for connections that belong to no run."""
     time.sleep(seconds)
 
 
 class ServerConnection(http.client.HTTPConnection):
     """Connects to an IP address, or through a proxy. TLS is verified against the server's name.
 
-    Raises OSError and http.client.HTTPException unchanged (see `explain`), and ServerUntrustedError for a
-    certificate that does not verify.
+    Raises OSError and http.client.HTTPException unchanged (see `describe_connection_error`), and
+    ServerUntrustedError for a certificate that fails verification.
     """
 
     response_class: type[http.client.HTTPResponse] = TimedResponse
@@ -93,24 +93,25 @@ class ServerConnection(http.client.HTTPConnection):
         self.context = context
         #: Whether `call` must reach the leader. The address may lead to several nodes.
         self.to_leader = False
-        #: The headers that make a standby forward a call. They are dropped if the server refuses them.
+        #: The headers that make a standby forward a call. They are dropped if the server rejects them.
         self.forwarding: dict[str, str] = {}
         #: Whether `shut_down` was called, possibly before the connection existed.
         self.ended = False
-        #: Waits so many seconds for a rate limit, for this reason. It may raise to end the call.
+        #: Waits after a rate limit. Receives the seconds and the reason, and may raise to abort the call.
         self.pause: Callable[[float, str], None] = sleep
-        #: Finds out whether the address leads to several nodes.
+        #: Detects whether the address routes to several nodes.
         self.is_balanced: Callable[[], bool] = lambda: False
-        #: Is told the connection after each TLS handshake.
+        #: Called with the socket after each TLS handshake.
         self.on_handshake: Callable[[ssl.SSLSocket], None] = lambda _: None
-        #: The proxy, while the connection ends there and not at the server.
+        #: The proxy, if requests are sent to it and not through a tunnel.
         self._forwarder: Proxy | None = None
 
     def putrequest(
         self, method: str, url: str, skip_host: bool = False, skip_accept_encoding: bool = False
     ) -> None:
-        """Begin a request for a path of the API, below the path of the address. Connect before."""
-        endpoint, proxy = self.place.endpoint, self._forwarder
+        """Begin a request, adding the address's path prefix and any proxy headers. Call `connect` first."""
+        endpoint = self.place.endpoint
+        proxy = self._forwarder
         origin = f"http://{endpoint.authority}" if proxy else ""
         super().putrequest(method, origin + endpoint.prefix + url, skip_host, skip_accept_encoding)
         for name, value in (proxy.headers if proxy else {}).items():
@@ -132,14 +133,17 @@ class ServerConnection(http.client.HTTPConnection):
         self.on_handshake(self.sock)
 
     def detach(self) -> tuple[socket.socket, Proxy | None]:
-        """Hand the connection to a `Client`, as its `connect`. Its URLs need the prefix of the address."""
+        """Give up ownership of the connected socket, and return it with the forward proxy, if any.
+
+        Serves as the `connect` of a `Client`, whose URLs must include the address's path prefix.
+        """
         if self.sock is None:
             self.connect()
         stream, self.sock = self.sock, None
         return stream, self._forwarder
 
     def shut_down(self) -> None:
-        """End the connection from any thread. A blocked read or write ends at once."""
+        """Abort the connection from any thread. A blocked read or write returns immediately."""
         self.ended = True
         if self.sock is not None:
             shut_down(self.sock)
@@ -149,29 +153,33 @@ class ServerConnection(http.client.HTTPConnection):
             return _open_socket(self.place.endpoint.socket, self.settings.connect_seconds)
         self._forwarder = None
         proxy = proxy_for(self.place.endpoint, self.settings)
-        reached = self._reach_directly() if proxy is None else self._reach_through(proxy)
-        if reached.family != socket.AF_UNIX:
-            reached.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        return reached
+        sock = self._reach_directly() if proxy is None else self._reach_through(proxy)
+        if sock.family != socket.AF_UNIX:
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        return sock
 
     def _reach_directly(self) -> socket.socket:
         return socket.create_connection((self.place.ip or self.host, self.port), self.timeout)
 
     def _reach_through(self, proxy: Proxy) -> socket.socket:
+        """Connect through `proxy`. If a general-purpose proxy fails, fall back to a direct connection."""
         try:
-            reached = connect_through(
+            sock = connect_through(
                 proxy, self.place.endpoint, self.settings.connect_seconds, self._trust_proxy
             )
         except ProxyError:
-            if proxy.source not in SERVER_VARIABLES:  # the general ones are often set for the store only
+            if proxy.source not in SERVER_VARIABLES:  # general proxies are often meant for the store only
                 with suppress(OSError, UnicodeError):  # the proxy's error is the one to report
                     return self._reach_directly()
             raise
         self._forwarder = None if proxy.socks or self.place.endpoint.tls else proxy
-        return reached
+        return sock
 
     def _trust_proxy(self) -> ssl.SSLContext:
-        """The server's CAs and the system's. Never unverified: the proxy may get a password."""
+        """Build the TLS context for the proxy, which trusts the server's CAs and the system's.
+
+        Verification is never skipped, since the proxy may receive a password.
+        """
         context = trust(self.settings.connection.ca_file)
         context.load_default_certs()
         return context
@@ -190,15 +198,15 @@ class ServerConnection(http.client.HTTPConnection):
         )
 
     def _names(self) -> str:
-        """The names in the certificate, from a second handshake that does not check the name."""
-        nameless = tls_context(self.settings)
-        nameless.check_hostname = False
+        """Return the names in the server's certificate, from a second handshake without the name check."""
+        context = tls_context(self.settings)
+        context.check_hostname = False
         try:
             with (
-                self._reach() as plain,
-                nameless.wrap_socket(plain, server_hostname=self.server_name) as checked,
+                self._reach() as plain_socket,
+                context.wrap_socket(plain_socket, server_hostname=self.server_name) as tls_socket,
             ):
-                certificate = checked.getpeercert() or {}
+                certificate = tls_socket.getpeercert() or {}
         except OSError:
             return "other names"
         names = certificate.get("subjectAltName", ())
@@ -206,27 +214,27 @@ class ServerConnection(http.client.HTTPConnection):
 
 
 def _open_socket(path: str, seconds: float) -> socket.socket:
-    reached = socket.socket(socket.AF_UNIX)
+    sock = socket.socket(socket.AF_UNIX)
     try:
-        reached.settimeout(seconds)
-        reached.connect(path)
+        sock.settimeout(seconds)
+        sock.connect(path)
     except OSError:
-        reached.close()
+        sock.close()
         raise
-    return reached
+    return sock
 
 
 def shut_down(stream: socket.socket) -> None:
-    """End a connection that another thread uses."""
+    """Shut down a socket that another thread is using."""
     try:
         # Not SSLSocket's own method, which removes the TLS state while the other thread reads.
         socket.socket.shutdown(stream, socket.SHUT_RDWR)
     except OSError:
-        return  # the other side was faster
+        return  # already disconnected
 
 
 def tls_context(settings: ServerAccess) -> ssl.SSLContext:
-    """The TLS context: the trusted CAs, and the client certificate if it is configured.
+    """Build the TLS context, with the trusted CAs and the client certificate, if one is configured.
 
     Raises ConfigurationError if a file cannot be read or is invalid.
     """
@@ -235,11 +243,11 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
     if not certificate:
         return context
     files = {"client certificate": certificate, "client key": key or certificate}
-    contents = {file: read_bytes(file, f"read the {what} {file}") for what, file in files.items()}
+    contents = {file: read_bytes(file, f"read the {label} {file}") for label, file in files.items()}
     doing = f"read the client certificate {certificate} and its key {key}"
     try:
         with ExitStack() as pipes:
-            # OpenSSL takes only names, and the reader has emptied a pipe.
+            # OpenSSL only accepts paths. A pipe has been drained above, so replay its content in a new one.
             certificate, key = (
                 file if os.path.isfile(file) else pipes.enter_context(as_pipe(contents[file]))
                 for file in files.values()
@@ -259,7 +267,7 @@ def tls_context(settings: ServerAccess) -> ssl.SSLContext:
 
 
 def trust(ca_file: str, *, unverified: bool = False) -> ssl.SSLContext:
-    """The TLS context that trusts the given CA alone, or those in a folder, or the system's CAs.
+    """Build a TLS context that trusts only `ca_file` (a file or folder), or if empty the system's CAs.
 
     Raises ConfigurationError when the file cannot be read or holds no certificate.
     """
@@ -282,7 +290,7 @@ def _trust_files(name: str, doing: str) -> ssl.SSLContext:
 
 
 def read_authorities(name: str, doing: str) -> str:
-    """The text of a CA file, a pipe, or a folder as BAO_CAPATH names one."""
+    """Read the PEM text of a CA file, a pipe, or all files in a folder (as with BAO_CAPATH)."""
     path = Path(name)
     files = sorted(file for file in path.iterdir() if file.is_file()) if os.path.isdir(path) else [name]
     texts = [read_text(file, doing, limit=LIST).encode("ascii", "ignore").decode() for file in files]
@@ -290,7 +298,7 @@ def read_authorities(name: str, doing: str) -> str:
 
 
 def explain(error: OSError | http.client.HTTPException, seconds: float) -> str:  # noqa: PLR0911 - a table
-    """Describe why a call got no response. `seconds` is its timeout."""
+    """Describe why a request got no response. `timeout` is the request's, in seconds."""
     match error:
         case ProxyError() | AnswerTooLargeError():
             return str(error)
@@ -310,7 +318,7 @@ def explain(error: OSError | http.client.HTTPException, seconds: float) -> str: 
 
 
 def is_lasting(error: OSError | http.client.HTTPException) -> bool:
-    """Whether the failure lasts until somebody changes the configuration."""
+    """Whether the failure will persist until the configuration changes."""
     if isinstance(error, ssl.SSLError):
         return error.reason in _TLS_FAULTS
     return isinstance(error, socket.gaierror)

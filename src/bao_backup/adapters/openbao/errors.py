@@ -1,9 +1,7 @@
-"""Translates refusals of the server: an unknown token, a quota, a standby, an internal error.
+"""`ApiResponse`, and the classification of error responses: unknown token, quota, standby, server error.
 
-This is the only module that reads the texts of the server's errors. They are those of OpenBao 2.6.2 and 2.7.2
-and of Vault (tests/servers/openbao).
-
-The response to a small call.
+This module interprets the texts of the server's errors. They are those of OpenBao 2.6.2 and 2.7.2 and of
+Vault (tests/servers/openbao).
 """
 
 from __future__ import annotations
@@ -31,7 +29,7 @@ BALANCER = (
 )
 #: Errors with the status 500 from a node that has just lost its leadership, or is sealing itself.
 _LEADERSHIP_ENDED = ("not active", "no active", "context canceled", "is sealed", "shutting down")
-#: The parts of an error, and the setting of the listener that causes it.
+#: The substrings of an error message, and the listener setting that causes it.
 _LISTENER_LIMITS = (
     (("request body too large",), "max_request_size"),
     (("failed to read", "i/o timeout"), "http_read_timeout"),
@@ -42,11 +40,11 @@ _NOT_FORWARDED = {500: ("active cluster node not found",), 503: ("is sealed", "n
 
 
 def read_refusal(doing: str, reply: Reply, secrets: tuple[str, ...] = ()) -> BaoBackupError | None:
-    """The error for a refusal that any call may get. None for other responses.
+    """Return the exception for an error response that any request may get, or None for other responses.
 
     Args:
         doing: the action and the address, for the error.
-        reply: the answer.
+        response: the server's response.
         secrets: texts that the server may repeat, and that must not appear in an error.
     """
     why = f"the server returned {reply.describe(secrets)}"
@@ -67,10 +65,12 @@ def read_refusal(doing: str, reply: Reply, secrets: tuple[str, ...] = ()) -> Bao
 
 
 def listener_hint(reply: Reply) -> str:
-    """The hint for a request that a limit of the server's listener has ended. Empty for other responses."""
+    """Return a hint that names the listener limit which the request exceeded, or "" if there is none."""
     errors = " ".join(_errors(reply))
-    settings = [setting for signs, setting in _LISTENER_LIMITS if all(sign in errors for sign in signs)]
-    return f"raise {settings[0]} in the server's listener configuration" if settings else ""
+    for substrings, setting in _LISTENER_LIMITS:
+        if all(substring in errors for substring in substrings):
+            return f"raise {setting} in the server's listener configuration"
+    return ""
 
 
 def is_not_serving(status: int) -> bool:
@@ -79,10 +79,10 @@ def is_not_serving(status: int) -> bool:
 
 
 def is_unknown_token(reply: Reply) -> bool:
-    """Whether the server does not know the token. A known token without the needed rights is different.
+    """Whether the server does not recognise the token, as opposed to denying a valid one.
 
-    An unknown token gets the one error "permission denied", to which Vault adds "invalid token". For a known
-    one that text stands inside a list: "1 error occurred: * permission denied".
+    An unknown token gets the single error "permission denied", to which Vault adds "invalid token". For a
+    valid token, that text is wrapped in a list: "1 error occurred: * permission denied".
     """
     errors = _errors(reply)
     if reply.status != 403 or len(errors) != 1:
@@ -91,24 +91,27 @@ def is_unknown_token(reply: Reply) -> bool:
 
 
 def is_rate_limit(reply: Reply, *, health: bool = False) -> bool:
-    """Whether a quota or a proxy refuses the request. `sys/health` also has 429 for a standby."""
+    """Whether a quota or a proxy rate-limited the request.
+
+    Set `health` for a response of `sys/health`, which also uses 429 to indicate a standby.
+    """
     if reply.status != 429:
         return False
     return not health or bool(_errors(reply)) or reply.headers.get_content_type() == "text/html"
 
 
 def is_turned_away(reply: Reply) -> bool:
-    """Whether nginx has not passed the request on. By default, its rate limit answers 503 and not 429."""
+    """Whether nginx rejected the request itself. By default, its rate limit returns 503, not 429."""
     return reply.status == 503 and b"<title>503 Service Temporarily Unavailable</title>" in reply.body
 
 
 def is_header_refused(reply: Reply) -> bool:
-    """Whether the server has done nothing with a request, because it does not take a forwarding header."""
+    """Whether the server rejected the request unprocessed, because of a forwarding header."""
     return reply.status == 400 and any("X-Vault-In" in error for error in _errors(reply))
 
 
 def is_standby(reply: Reply) -> bool:
-    """Whether this answer to `sys/leader` is that of a standby. Some versions leave `is_self` out then."""
+    """Whether a `sys/leader` response comes from a standby. Some versions omit `is_self` then."""
     body = reply.decode()
     return body.get("ha_enabled") is True and body.get("is_self") is not True
 
@@ -116,28 +119,28 @@ def is_standby(reply: Reply) -> bool:
 def is_wrong_node(reply: Reply) -> bool:
     """Whether a node did nothing with the request, because it is sealed or cannot forward it."""
     if reply.status in (500, 503):
-        return any(sign in error for error in _errors(reply) for sign in _NOT_FORWARDED[reply.status])
+        return any(text in error for error in _errors(reply) for text in _NOT_FORWARDED[reply.status])
     return reply.status == 307
 
 
 def _is_leadership_lost(reply: Reply) -> bool:
-    return any(sign in error for error in _errors(reply) for sign in _LEADERSHIP_ENDED)
+    return any(text in error for error in _errors(reply) for text in _LEADERSHIP_ENDED)
 
 
 def retry_after(reply: Reply) -> float:
-    """Seconds of the header `Retry-After`. 0 without it: servers only send it if configured to."""
+    """Return the `Retry-After` header in seconds, or 0. Servers send it only if configured to."""
     text = reply.headers.get("retry-after", "")
     return float(text) if text.isascii() and text.isdigit() else 0.0
 
 
 def _errors(reply: Reply) -> list[str]:
-    given = reply.decode().get("errors")
-    return [str(error) for error in given] if isinstance(given, list) else []
+    errors = reply.decode().get("errors")
+    return [str(error) for error in errors] if isinstance(errors, list) else []
 
 
 @dataclass(frozen=True, slots=True)
 class Reply:
-    """A complete small response."""
+    """A small response of the server's API, with its body in memory."""
 
     status: int
     headers: Message
@@ -145,7 +148,7 @@ class Reply:
 
     @classmethod
     def of(cls, answer: HttpAnswer) -> Reply:
-        """The same response, from the client for small requests."""
+        """Convert a response of the general HTTP client."""
         headers = Message()
         for name, value in answer.headers.items():
             headers[name] = value
@@ -153,27 +156,24 @@ class Reply:
 
     @property
     def proxy(self) -> str:
-        """The name of an HTTP proxy on the way, if it gives one. The servers send neither header."""
+        """The name of an HTTP proxy, from `Server` or `Via`. OpenBao and Vault send neither header."""
         return one_line(self.headers.get("server") or self.headers.get("via") or "")[:60]
 
     def decode(self) -> dict[str, object]:
-        """The JSON object in the body. Empty if there is none."""
+        """Decode the body as a JSON object. Returns {} if it is not one."""
         try:
             return msgspec.json.decode(self.body, type=dict[str, object])
         except msgspec.DecodeError:
             return {}
 
     def errors(self, secrets: tuple[str, ...] = ()) -> str:
-        """The errors in the response, on one line. Empty if they would repeat a secret."""
-        given = self.decode().get("errors")
-        text = one_line("; ".join(str(line) for line in given)) if isinstance(given, list) else ""
+        """Return the response's error messages on one line, or "" if they contain one of the `secrets`."""
+        messages = self.decode().get("errors")
+        text = one_line("; ".join(str(line) for line in messages)) if isinstance(messages, list) else ""
         return "" if any(secret in text for secret in secrets) else text[:300]
 
     def describe(self, secrets: tuple[str, ...] = ()) -> str:
-        """The status, with the server's message."""
-        said = self.errors(secrets)
-        return (
-            f"{self.status}, {said}"
-            if said
-            else f"{self.status} {http.client.responses.get(self.status, '')}"
-        )
+        """Format the status code with the server's error message, or else the standard reason phrase."""
+        if message := self.errors(secrets):
+            return f"{self.status}, {message}"
+        return f"{self.status} {http.client.responses.get(self.status, '')}"

@@ -1,4 +1,4 @@
-"""Asks one node for its state (`sys/health`) and for the leader (`sys/leader`)."""
+"""Probes one node for its state (`sys/health`) and its leader (`sys/leader`)."""
 
 from __future__ import annotations
 
@@ -23,8 +23,9 @@ from bao_backup.core.errors.server import ServerUntrustedError
 from bao_backup.core.products import product_of_server
 from bao_backup.core.server.nodes import Leader, NodeState
 
-#: How often a probe waits for a proxy's rate limit, and for how many seconds.
-_PAUSES, _PAUSE = 2, 0.5
+#: How often a probe retries after a proxy's rate limit, and the delay in seconds.
+_PAUSES = 2
+_PAUSE = 0.5
 #: https://openbao.org/api-docs/system/health/ ; 474 and 530 are Vault's: a standby without a connection to
 #: its leader, and a node that was removed from Raft.
 _STATES = {
@@ -44,10 +45,10 @@ _STORE_ERROR = re.compile(rb"<\?xml[^>]*>\s*<Error>\s*<Code>")
 
 @dataclass(frozen=True, slots=True)
 class HealthAnswer:
-    """The result of asking one node."""
+    """The result of probing one node."""
 
     address: ServerAddress
-    #: For people: "sealed", "connection refused".
+    #: For display: "sealed", "connection refused".
     description: str
     state: NodeState = NodeState.UNREACHABLE
     leader: Leader | None = None
@@ -59,7 +60,7 @@ class HealthAnswer:
     answered: bool = False
     #: Whether its certificate does not verify.
     untrusted: bool = False
-    #: Whether the failure lasts until somebody changes the configuration.
+    #: Whether the failure will persist until the configuration changes.
     lasting: bool = False
     #: Whether nothing listens at the port.
     refused: bool = False
@@ -71,15 +72,15 @@ def probe_health(
     context: ssl.SSLContext,
     details_of: Container[NodeState] = (),
 ) -> HealthAnswer:
-    """Ask a node for `sys/health`, and in these states also for `sys/leader`.
+    """Query a node's `sys/health`, and also `sys/leader` if its state is in `detail_states`.
 
     Both calls use one connection, because an address may lead to several nodes. Failures are returned, not
     raised.
     """
     connection = ServerConnection(address, settings, context)
     try:
-        answer = _judge(address, _get(connection, HEALTH))
-        return _add_leader(answer, connection) if answer.state in details_of else answer
+        result = _judge(address, _get(connection, HEALTH))
+        return _add_leader(result, connection) if result.state in details_of else result
     except ServerUntrustedError as error:
         return HealthAnswer(address, error.why, untrusted=True)
     except (OSError, http.client.HTTPException) as error:
@@ -91,36 +92,41 @@ def probe_health(
 
 
 def _get(connection: ServerConnection, path: str) -> Reply:
-    """One request. A probe only waits briefly for a rate limit: whoever waits for a leader asks again."""
-    reply = ask_once(connection, "GET", path, None, headers(""))
+    """Send a GET request, with a few quick retries after a proxy's rate limit.
+
+    Longer waits are left to the caller, who polls for a leader anyway.
+    """
+    response = ask_once(connection, "GET", path, None, headers(""))
     for _ in range(_PAUSES):
         # Earlier requests of this run may have used up a proxy's limit. A server's quota spares `sys/health`.
-        if not reply.proxy or not (is_turned_away(reply) or is_rate_limit(reply, health=path == HEALTH)):
+        if not response.proxy or not (
+            is_turned_away(response) or is_rate_limit(response, health=path == HEALTH)
+        ):
             break
         connection.pause(_PAUSE, f"a proxy rejected a request to {connection.place}")
-        reply = ask_once(connection, "GET", path, None, headers(""))
-    return reply
+        response = ask_once(connection, "GET", path, None, headers(""))
+    return response
 
 
 def _add_leader(answer: HealthAnswer, connection: ServerConnection) -> HealthAnswer:
-    """Add the facts from `sys/leader` of the same node: its Raft index, the leader, and its term.
+    """Add the Raft index, the leader and its term to `result`, from the same node's `sys/leader`.
 
     https://openbao.org/api-docs/system/leader/
     """
     for _ in range(NODES_BEHIND_AN_ADDRESS):
         try:
-            reply = _get(connection, LEADER)
+            response = _get(connection, LEADER)
         except (OSError, http.client.HTTPException, ServerUntrustedError):
             return answer
         # A load balancer may give this request to another node, even on the same connection.
-        if answer.state is not NodeState.ACTIVE or not (is_standby(reply) or is_wrong_node(reply)):
+        if answer.state is not NodeState.ACTIVE or not (is_standby(response) or is_wrong_node(response)):
             break
     else:
         return answer
-    body = reply.decode() if reply.status == 200 else {}
-    index, address, since = (
-        body.get(name) for name in ("raft_applied_index", "leader_address", "active_time")
-    )
+    body = response.decode() if response.status == 200 else {}
+    index = body.get("raft_applied_index")
+    address = body.get("leader_address")
+    since = body.get("active_time")
     return replace(
         answer,
         applied_index=index if isinstance(index, int) else 0,
@@ -130,7 +136,7 @@ def _add_leader(answer: HealthAnswer, connection: ServerConnection) -> HealthAns
 
 
 def _judge(address: ServerAddress, reply: Reply) -> HealthAnswer:
-    """Read a response of `sys/health`. The status code is the node's state, the body identifies the node."""
+    """Parse a `sys/health` response: the status code gives the node's state, and the body its identity."""
     health = reply.decode()
     if reply.status == 200 and health.get("sealed") is False and health.get("standby") is False:
         version = str(health.get("version", ""))
@@ -162,7 +168,7 @@ def _judge(address: ServerAddress, reply: Reply) -> HealthAnswer:
 
 
 def _wrong_listener(reply: Reply) -> str:
-    """Why the address can never reach the API, if the response shows that. Otherwise empty."""
+    """Return why the address can never reach the API, or "" if the response does not show that."""
     if _WANTS_HTTPS in reply.body:
         return "the server uses TLS: begin the address with https://"
     if 400 <= reply.status < 500 and _STORE_ERROR.search(reply.body):

@@ -1,4 +1,4 @@
-"""Asks all addresses at once for their state, to find the active node and the others."""
+"""Probes all addresses concurrently, to find the active node and the state of the others."""
 
 from __future__ import annotations
 
@@ -32,13 +32,13 @@ from bao_backup.core.server.nodes import (
 )
 
 _DOING = "find the active node of the cluster"
-#: After so many answers of sealed or removed nodes, or of a proxy, an address counts as such.
+#: How often to probe an address at which only sealed or removed nodes, or a proxy, respond.
 _UNFIT_IN_A_ROW = 6
 
 
 @dataclass(frozen=True, slots=True)
 class _ResolvedAddresses:
-    """Resolves the host of an address to its IP addresses."""
+    """An address, and the IP addresses that its host resolves to."""
 
     address: ServerAddress
     found: tuple[ServerAddress, ...]
@@ -51,34 +51,34 @@ Resolve = Callable[[str, int], Sequence[str]]
 
 
 def resolve(host: str, port: int) -> list[str]:
-    """Ask the system's resolver."""
-    found = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
-    return list(dict.fromkeys(str(entry[4][0]) for entry in found))
+    """Resolve `host` to its distinct IP addresses with the system's resolver."""
+    entries = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
+    return list(dict.fromkeys(str(entry[4][0]) for entry in entries))
 
 
 def find_leader(
     endpoints: Sequence[Endpoint], settings: ServerAccess, context: ssl.SSLContext, resolve: Resolve
 ) -> Leader:
-    """Ask every address, and each of its IP addresses, at the same time. Returns the first active node.
+    """Probe each IP address of every endpoint concurrently, and return the first active node.
 
-    An address may be a load balancer, so it is asked again while no leader has answered.
+    An address may be a load balancer, so it is probed repeatedly until a leader responds.
 
     Raises ServerUntrustedError if no address responded and at least one certificate did not verify,
     ServerAddressError if only another configuration helps, else LeaderError. Each error has the results of
     all addresses.
     """
-    answers: list[HealthAnswer] = []
+    results: list[HealthAnswer] = []
     search = _Search(endpoints, settings, context, {NodeState.STANDBY})
-    for answer in ask_all(endpoints, settings, resolve, search.ask, 3 * settings.connect_seconds):
-        if answer.leader is not None:
-            return answer.leader
-        answers.append(answer)
-    answers.sort(key=lambda answer: endpoints.index(answer.address.endpoint))
-    raise _judge(answers, endpoints)
+    for result in ask_all(endpoints, settings, resolve, search.ask, 3 * settings.connect_seconds):
+        if result.leader is not None:
+            return result.leader
+        results.append(result)
+    results.sort(key=lambda result: endpoints.index(result.address.endpoint))
+    raise _judge(results, endpoints)
 
 
 class _Search:
-    """One round of questions to all addresses, each from its own thread."""
+    """One round of probes of all addresses. `probe_address` runs in a separate thread for each."""
 
     def __init__(
         self,
@@ -94,26 +94,27 @@ class _Search:
         self._found = threading.Event()
 
     def ask(self, address: ServerAddress) -> HealthAnswer:
-        """The leader's answer if it is behind this address, else the most telling one of another node."""
-        best = answer = self._probe(address, details_of=self._details_of)
+        """Probe `address` until the leader responds there, or else return the most informative result."""
+        best = result = self._probe(address, details_of=self._details_of)
         attempts = 1
-        while answer.leader is None and attempts < self._attempts(best, address):
+        while result.leader is None and attempts < self._attempts(best, address):
             if self._found.is_set():
                 break
             if time.monotonic() > self._end:
                 # A node that hangs used up the time, so the leader may be behind this address after all.
-                return best if answer.state is NodeState.STANDBY else answer
+                return best if result.state is NodeState.STANDBY else result
             # One request for each standby from now on: with two, round robin may skip the leader every time.
-            known = {NodeState.STANDBY} if best.state is NodeState.STANDBY else set()
-            answer = self._probe(address, details_of=self._details_of - known)
+            seen_states = {NodeState.STANDBY} if best.state is NodeState.STANDBY else set()
+            result = self._probe(address, details_of=self._details_of - seen_states)
             attempts += 1
-            if answer.state in {NodeState.ACTIVE, NodeState.STANDBY} - known:
-                best = answer
+            if result.state in {NodeState.ACTIVE, NodeState.STANDBY} - seen_states:
+                best = result
         if best.leader is not None:
             self._found.set()
         return best
 
     def _attempts(self, answer: HealthAnswer, address: ServerAddress) -> int:
+        """Return how often to probe `address`, which may be a load balancer, given its best result so far."""
         if answer.state in (NodeState.SEALED, NodeState.OTHER) and not answer.lasting:
             return _UNFIT_IN_A_ROW
         others = [endpoint for endpoint in self._endpoints if endpoint != address.endpoint]
@@ -125,29 +126,29 @@ class _Search:
 
 
 def _judge(answers: Sequence[HealthAnswer], endpoints: Sequence[Endpoint]) -> LeaderError:
-    """The error if none of the responses is from an active node."""
-    why = ", ".join(f"{answer.address}: {answer.description}" for answer in answers)
-    if any(answer.untrusted for answer in answers) and not any(answer.answered for answer in answers):
+    """Build the most specific error for probe results that include no active node."""
+    why = ", ".join(f"{result.address}: {result.description}" for result in answers)
+    if any(result.untrusted for result in answers) and not any(result.answered for result in answers):
         return ServerUntrustedError(_DOING, why)
-    if answers and all(_leads_elsewhere(answer, endpoints) for answer in answers):
+    if answers and all(_leads_elsewhere(result, endpoints) for result in answers):
         leader = answers[0].leader_address
         hint = (
             f"add the leader's address, {leader}, to spec.connection.addresses; if that server is down,"
             f" {LOST_QUORUM}"
         )
         return ServerAddressError(_DOING, f"{why}: the leader is {leader}", hint=hint)
-    if answers and all(answer.description == NO_TLS for answer in answers):
+    if answers and all(result.description == NO_TLS for result in answers):
         addresses = ", ".join(endpoint.address for endpoint in endpoints)
         return ServerAddressError(_DOING, f"{addresses}: {NO_TLS}", hint=plain_http_hint(endpoints))
-    if answers and all(answer.lasting for answer in answers):
+    if answers and all(result.lasting for result in answers):
         return ServerAddressError(_DOING, why)
-    standbys = [answer for answer in answers if answer.state is NodeState.STANDBY]
-    action = required_action([answer.state for answer in answers])
-    cause = suggest_cause([each.leader_address for each in standbys], len(answers))
+    standbys = [result for result in answers if result.state is NodeState.STANDBY]
+    action = required_action([result.state for result in answers])
+    cause = suggest_cause([standby.leader_address for standby in standbys], len(answers))
     error = LeaderError(_DOING, why, hint=action or cause)
-    error.raft_index = max((each.applied_index for each in standbys), default=0)
-    error.refused = bool(answers) and all(answer.refused for answer in answers)
-    error.uninitialized = are_uninitialized(answer.state for answer in answers)
+    error.raft_index = max((standby.applied_index for standby in standbys), default=0)
+    error.refused = bool(answers) and all(result.refused for result in answers)
+    error.uninitialized = are_uninitialized(result.state for result in answers)
     return error
 
 
@@ -165,32 +166,37 @@ def _leads_elsewhere(answer: HealthAnswer, endpoints: Sequence[Endpoint]) -> boo
 def find_nodes(
     endpoints: Sequence[Endpoint], settings: ServerAccess, context: ssl.SSLContext, resolve: Resolve
 ) -> tuple[Node, ...]:
-    """Ask every address, and each of its IP addresses, for its state. Sorted like the addresses."""
+    """Return the state at each IP address of every endpoint, in the order of `endpoints`."""
     search = _Search(endpoints, settings, context, {NodeState.ACTIVE, NodeState.STANDBY})
     # Two calls for each node. `find_leader` usually needs only one.
-    answers = list(ask_all(endpoints, settings, resolve, search.ask, 5 * settings.connect_seconds))
-    answers.sort(key=lambda answer: (endpoints.index(answer.address.endpoint), answer.address.ip))
+    results = list(ask_all(endpoints, settings, resolve, search.ask, 5 * settings.connect_seconds))
+    results.sort(key=lambda result: (endpoints.index(result.address.endpoint), result.address.ip))
     return tuple(
         Node(
-            address=answer.address.endpoint.address,
-            ip=answer.address.ip,
-            state=answer.state,
-            description=answer.description,
-            leader=answer.leader,
-            applied_index=answer.applied_index,
-            leadership=answer.leadership,
-            leader_address=answer.leader_address,
+            address=result.address.endpoint.address,
+            ip=result.address.ip,
+            state=result.state,
+            description=result.description,
+            leader=result.leader,
+            applied_index=result.applied_index,
+            leadership=result.leadership,
+            leader_address=result.leader_address,
         )
-        for answer in answers
+        for result in results
     )
 
 
 def count_leader_once(nodes: Sequence[Node], balancers: Container[str]) -> tuple[Node, ...]:
-    """If the leader answers at an address of its own, a balancer that also reaches it is no second leader."""
-    own = any(node.leader and node.address not in balancers for node in nodes)
+    """Report load balancers as standbys if the leader also responds at a direct address.
+
+    Otherwise a balancer that reaches the leader would count as a second leader.
+    """
+    has_direct_leader = any(node.leader and node.address not in balancers for node in nodes)
+    if not has_direct_leader:
+        return tuple(nodes)
     return tuple(
         replace(node, state=NodeState.STANDBY, leader=None, leadership="", description="a load balancer")
-        if own and node.leader and node.address in balancers
+        if node.leader and node.address in balancers
         else node
         for node in nodes
     )
@@ -199,31 +205,32 @@ def count_leader_once(nodes: Sequence[Node], balancers: Container[str]) -> tuple
 def ask_all(
     endpoints: Sequence[Endpoint], settings: ServerAccess, resolve: Resolve, ask: _Ask, timeout: float
 ) -> Iterator[HealthAnswer]:
-    """Yield the results as they arrive. Addresses without one after `timeout` seconds are unreachable.
+    """Resolve and probe all endpoints concurrently, and yield the results as they arrive.
 
-    The threads are daemons, so that a hanging resolver does not prevent the program from ending.
+    Addresses without a result after `timeout` seconds are unreachable. The threads are daemons, so that a
+    hanging resolver does not prevent the program from exiting.
     """
     reports: _Reports = queue.SimpleQueue()
-    waiting = {ServerAddress(endpoint) for endpoint in endpoints}
-    for address in waiting:
+    pending = {ServerAddress(endpoint) for endpoint in endpoints}
+    for address in pending:
         if address.endpoint.socket or proxy_for(address.endpoint, settings):  # a proxy resolves the name
             reports.put(_ResolvedAddresses(address, (address,)))
         else:
             threading.Thread(target=_look_up, args=(address, resolve, reports), daemon=True).start()
-    end = time.monotonic() + timeout
-    while waiting:
+    deadline = time.monotonic() + timeout
+    while pending:
         try:
-            report = reports.get(timeout=max(0.0, end - time.monotonic()))
+            report = reports.get(timeout=max(0.0, deadline - time.monotonic()))
         except queue.Empty:
             break
-        waiting.discard(report.address)
+        pending.discard(report.address)
         if isinstance(report, HealthAnswer):
             yield report
             continue
-        waiting.update(report.found)
+        pending.update(report.found)
         for address in report.found:
             threading.Thread(target=_report, args=(address, ask, reports), daemon=True).start()
-    for address in waiting:
+    for address in pending:
         yield HealthAnswer(address, f"no response within {timeout:g} s")
 
 
@@ -234,8 +241,8 @@ def _report(address: ServerAddress, ask: _Ask, reports: _Reports) -> None:
 def _look_up(address: ServerAddress, resolve: Resolve, reports: _Reports) -> None:
     endpoint = address.endpoint
     try:
-        found = resolve(endpoint.host, endpoint.port)
+        ips = resolve(endpoint.host, endpoint.port)
     except (OSError, UnicodeError):  # UnicodeError: not a valid DNS name
         reports.put(HealthAnswer(address, "the host name does not resolve", lasting=True))
         return
-    reports.put(_ResolvedAddresses(address, tuple(ServerAddress(endpoint, ip) for ip in found)))
+    reports.put(_ResolvedAddresses(address, tuple(ServerAddress(endpoint, ip) for ip in ips)))

@@ -1,4 +1,4 @@
-"""Learns when the certificates of a connection and a configured token end, and renews a periodic token.
+"""Reads the expiry of a connection's certificates and of a configured token, and renews periodic tokens.
 
 Source: https://openbao.org/api-docs/auth/token/
 """
@@ -25,76 +25,82 @@ from bao_backup.user_input import read_text
 
 
 class TokenLifetime:
-    """What the server last said about the end of a configured token."""
+    """The expiry of a configured token, as the server last reported it."""
 
     def __init__(self) -> None:
         self.known = Lifetimes()
 
     def look_up_and_renew(self, connect: Callable[[], ServerConnection], token: str) -> None:
-        """Learn its end, and renew it if it is periodic. Raises LoginError if it may not renew itself."""
+        """Look up the token's expiry, and renew it if it is periodic. Raises LoginError if that is denied."""
         try:
-            reply = call(connect(), "GET", "/v1/auth/token/lookup-self", token=token)
-            found = reply.decode().get("data")
-            if reply.status == 403 and not is_unknown_token(reply):
+            response = call(connect(), "GET", "/v1/auth/token/lookup-self", token=token)
+            data = response.decode().get("data")
+            if response.status == 403 and not is_unknown_token(response):
                 self.known = Lifetimes(warnings=(f"{END_UNKNOWN}: {ALLOW_LOOKUP}",))
-            if not isinstance(found, dict):
+            if not isinstance(data, dict):
                 return
-            self.known = Lifetimes(expiries=_present_end(found))
-            if not found.get("period"):
+            self.known = Lifetimes(expiries=_present_end(data))
+            if not data.get("period"):
                 return
-            reply = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
+            response = call(connect(), "POST", "/v1/auth/token/renew-self", token=token, body={})
         except (OSError, http.client.HTTPException):
             return  # the next run renews it
-        if reply.status != 200:
+        if response.status != 200:
             hint = 'the policy needs: path "auth/token/renew-self" { capabilities = ["update"] }'
             why = (
                 "the token is periodic and must be renewed, but the server returned "
-                f"{reply.describe((token,))}"
+                f"{response.describe((token,))}"
             )
             raise LoginError("renew the configured token", why, hint=hint)
-        self.known = Lifetimes(expiries=_end_after_renewal(found))
+        self.known = Lifetimes(expiries=_end_after_renewal(data))
 
 
 def _present_end(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
+    """Return the expiry in a token's `lookup-self` data, or () if it never expires."""
     try:
         end = datetime.fromisoformat(token["expire_time"]).astimezone(UTC).replace(microsecond=0)
-        # An agent logs in and renews. People create tokens.
-        of_login = "/login" in str(token.get("path"))
-        start = end - timedelta(seconds=token["creation_ttl"]) if of_login else None
+        # A token from a login is presumably renewed by an agent, unlike one that a user created.
+        from_login = "/login" in str(token.get("path"))
+        start = end - timedelta(seconds=token["creation_ttl"]) if from_login else None
     except (KeyError, TypeError, ValueError, OverflowError):
         return ()  # null: it never expires
     return expiry_of(Credential.TOKEN, end, start)
 
 
 def _end_after_renewal(token: Mapping[str, Any]) -> tuple[Expiry, ...]:
-    """The end of the new period, or the limit that no renewal moves."""
+    """Return a renewed token's expiry: its `explicit_max_ttl` if set, or else the end of the new period."""
     now = datetime.now(UTC).replace(microsecond=0)
     try:
-        if limit := token.get("explicit_max_ttl"):
-            return expiry_of(Credential.TOKEN, datetime.fromtimestamp(token["creation_time"] + limit, UTC))
-        ends = expiry_of(Credential.TOKEN, now + timedelta(seconds=token["period"]))
+        if max_ttl := token.get("explicit_max_ttl"):
+            return expiry_of(Credential.TOKEN, datetime.fromtimestamp(token["creation_time"] + max_ttl, UTC))
+        expiries = expiry_of(Credential.TOKEN, now + timedelta(seconds=token["period"]))
     except (KeyError, TypeError, ValueError, OverflowError, OSError):
         return ()
-    return tuple(replace(end, renewed=now) for end in ends)
+    return tuple(replace(expiry, renewed=now) for expiry in expiries)
 
 
 def expiries_of_chain(connection: ssl.SSLSocket) -> tuple[Expiry, ...]:
-    """The ends of the server's certificate and of its CAs. Other CAs of a bundle do not matter."""
+    """Return the expiry of the server's certificate, and the earliest expiry of the CAs in its chain.
+
+    Other CAs in a bundle do not matter.
+    """
     if connection.context.verify_mode == ssl.CERT_NONE:
         return ()
-    found = validities_of_chain(connection)
-    if not found:
+    chain = validities_of_chain(connection)
+    if not chain:
         return ()
-    own, *authorities = found
-    first = min((each.end for each in authorities), default=None)
-    return expiry_of(Credential.SERVER_CERTIFICATE, own.end, own.start) + expiry_of(Credential.CA, first)
+    leaf, *ca_validities = chain
+    ca_expiry = min((ca.end for ca in ca_validities), default=None)
+    return expiry_of(Credential.SERVER_CERTIFICATE, leaf.end, leaf.start) + expiry_of(
+        Credential.CA, ca_expiry
+    )
 
 
 def expiry_of_client(file: str) -> tuple[Expiry, ...]:
-    """The end of the client certificate in this file, or of a CA that follows it there."""
+    """Return the earliest expiry among the client certificate in `file` and any CAs that follow it."""
     try:
         text = read_text(file, f"read the client certificate {file}") if file else ""
     except ConfigurationError:
         return ()  # a connection has reported it, or it is being replaced
-    first = min(validities(text), key=lambda each: each.end, default=None)
-    return expiry_of(Credential.CLIENT_CERTIFICATE, first.end, first.start) if first else ()
+    earliest = min(validities(text), key=lambda validity: validity.end, default=None)
+    return expiry_of(Credential.CLIENT_CERTIFICATE, earliest.end, earliest.start) if earliest else ()

@@ -20,10 +20,10 @@ from bao_backup.user_input import read_text
 
 #: The prefixes of tokens. A secret id with such a prefix is still wrapped.
 _TOKEN_PREFIXES = ("s.", "b.", "hvs.", "hvb.")
-#: How long a token helper may take, in seconds. Some ask the person.
+#: How long a token helper may take, in seconds. Some prompt the user.
 _HELPER_SECONDS = 60
 _LOG_IN = "run bao login, or pass --token-file FILE"
-#: The fields of a login that are no secrets: an error may quote them.
+#: The login fields that are not secret, and may appear in an error.
 _PUBLIC = {"role", "name", "iam_http_request_method"}
 
 #: Returns the fields that prove the identity of this machine or pod, for a method of its cloud.
@@ -48,7 +48,7 @@ class LoginCall:
 
 
 def read_token(server: ServerAccess) -> LoginToken:
-    """The configured token. It stays valid after the run.
+    """Read the configured token from a helper, a variable or a file. It is never revoked.
 
     Raises LoginError naming the file, the variable or the program.
     """
@@ -77,11 +77,12 @@ def _no_variable(server: ServerAccess) -> NoReturn:
 
 
 def _ask_helper(server: ServerAccess) -> str:
-    """The token that the helper prints. Its messages to the person appear at once, on standard error."""
-    helper, address = server.token_helper, server.connection.addresses[0]
+    """Run the token helper, and return the token that it prints. Its standard error goes to the user."""
+    helper = server.token_helper
+    address = server.connection.addresses[0]
     doing = f"read the token from {helper} get"
     try:
-        done = subprocess.run(  # noqa: S603 - no shell
+        process = subprocess.run(  # noqa: S603 - no shell
             [helper, "get"],
             env={**os.environ, "BAO_ADDR": address, "VAULT_ADDR": address},
             stdin=subprocess.DEVNULL,
@@ -95,19 +96,19 @@ def _ask_helper(server: ServerAccess) -> str:
     except OSError as error:
         why = (error.strerror or "the token helper could not be started").lower()
         raise LoginError(doing, why, hint=f"correct {server.login_source}") from error
-    if done.returncode:
-        raise LoginError(doing, f"the token helper failed with exit code {done.returncode}", hint=_LOG_IN)
-    value = done.stdout.decode(errors="replace").strip()
+    if process.returncode:
+        raise LoginError(doing, f"the token helper failed with exit code {process.returncode}", hint=_LOG_IN)
+    value = process.stdout.decode(errors="replace").strip()
     if not value:
         raise LoginError(doing, "the token helper printed nothing", hint=_LOG_IN)
     return value
 
 
 def _not_one_token(server: ServerAccess, why: str) -> LoginError:
-    place = server.token_helper or server.token_variable or server.auth.file
-    only = "make the helper print only the token" if server.token_helper else "store only the token there"
-    hint = f"{only}, or {_correct(server)}"
-    return LoginError(f"read the token from {place}", why, hint=hint)
+    source = server.token_helper or server.token_variable or server.auth.file
+    remedy = "make the helper print only the token" if server.token_helper else "store only the token there"
+    hint = f"{remedy}, or {_correct(server)}"
+    return LoginError(f"read the token from {source}", why, hint=hint)
 
 
 def read_login(server: ServerAccess, prove_identity: ProveIdentity) -> LoginCall:
@@ -116,23 +117,25 @@ def read_login(server: ServerAccess, prove_identity: ProveIdentity) -> LoginCall
     Raises LoginError, which names the missing, empty or invalid file. The secret id of an AppRole is
     optional.
     """
-    auth, file = server.auth, Path(server.auth.file)
+    auth = server.auth
+    file = Path(auth.file)
     path = f"/v1/auth/{quote(auth.mount)}/login"
-    proof = auth.method.facts.proof
-    if proof is Proof.POD_TOKEN:
+    credential_kind = auth.method.facts.proof
+    if credential_kind is Proof.POD_TOKEN:
         body = {"role": auth.role, "jwt": _read(server, file, "the JWT")}
-    elif proof is Proof.CLOUD:
+    elif credential_kind is Proof.CLOUD:
         body = {"role": auth.role, **prove_identity(auth)}
     elif auth.method is AuthMethod.APPROLE:
         body = {"role_id": _read(server, file / "role_id", "the AppRole's role_id")}
         if (file / "secret_id").exists():
             body["secret_id"] = _read(server, file / "secret_id", "the AppRole's secret_id")
     elif auth.method is AuthMethod.CERT:
-        # The connection shows the certificate. Without a role, the server tries each.
+        # The TLS handshake presents the certificate. Without a role, the server tries all roles.
         body = {"name": auth.role} if auth.role else {}
     else:
         user = quote(_read(server, file / "username", "the user name"), safe="")
-        path, body = f"{path}/{user}", {"password": _read(server, file / "password", "the password")}
+        path = f"{path}/{user}"
+        body = {"password": _read(server, file / "password", "the password")}
     return LoginCall(auth.method, path, body)
 
 
@@ -143,24 +146,27 @@ def judge_login(doing: str, reply: Reply, sent: LoginCall) -> LoginToken:
     """
     secrets = tuple(value for name, value in sent.body.items() if name not in _PUBLIC)
     # The request had no token, so a 403 is about the credentials.
-    refusal = read_refusal(doing, reply, secrets) if reply.status not in (200, 403) else None
-    if refusal and not (isinstance(refusal, ServerFailedError) and sent.method.facts.refuses_with_500):
-        raise refusal
+    error = read_refusal(doing, reply, secrets) if reply.status not in (200, 403) else None
+    if error and not (isinstance(error, ServerFailedError) and sent.method.facts.refuses_with_500):
+        raise error
     if reply.status != 200:
         raise LoginError(doing, f"the server returned {reply.describe(secrets)}", hint=_advise(reply, sent))
-    given = reply.decode().get("auth")
-    if not isinstance(given, dict) or not given.get("client_token"):
-        needs_more = isinstance(given, dict) and given.get("mfa_requirement")
+    auth = reply.decode().get("auth")
+    if not isinstance(auth, dict) or not auth.get("client_token"):
+        needs_mfa = isinstance(auth, dict) and auth.get("mfa_requirement")
         raise LoginError(
             doing,
-            "the login requires a second factor (MFA)" if needs_more else "the response contains no token",
+            "the login requires a second factor (MFA)" if needs_mfa else "the response contains no token",
         )
     # A batch token cannot be revoked. It expires by itself.
-    return LoginToken(str(given["client_token"]), revocable=given.get("token_type") != "batch")
+    return LoginToken(str(auth["client_token"]), revocable=auth.get("token_type") != "batch")
 
 
 def _advise(reply: Reply, sent: LoginCall) -> str | None:
-    """The hint for a refused login. None: use the general hint. The server distinguishes few causes."""
+    """Return a hint for a denied login, or None to use the general one.
+
+    The server distinguishes few causes.
+    """
     if sent.method is AuthMethod.APPROLE:
         secret_id = sent.body.get("secret_id")
         if secret_id is None:
@@ -180,7 +186,8 @@ def _advise(reply: Reply, sent: LoginCall) -> str | None:
 
 
 def _read(server: ServerAccess, path: Path, what: str) -> str:
-    doing, hint = f"read {what} from {path}", f"create the file and make it readable, or {_correct(server)}"
+    doing = f"read {what} from {path}"
+    hint = f"create the file and make it readable, or {_correct(server)}"
     content = read_text(path, doing, hint=hint, kind=LoginError, strict=True).strip()
     if not content:
         raise LoginError(doing, "the file is empty", hint=hint)

@@ -1,4 +1,4 @@
-"""The ports `NewServers` and `NewNode` over HTTP: what the operator of a new server does."""
+"""The ports `NewServers` and `NewNode` over HTTP: initialise, unseal, restore and join new servers."""
 
 from __future__ import annotations
 
@@ -40,7 +40,8 @@ from bao_backup.core.snapshot.contents import Seal
 _SETUP_SECONDS = 120.0
 #: A server responds to a restore after it has checked the whole snapshot.
 _RESTORE_SECONDS = 3600.0
-_SEAL_STATUS, _UNSEAL = "/v1/sys/seal-status", "/v1/sys/unseal"
+_SEAL_STATUS = "/v1/sys/seal-status"
+_UNSEAL = "/v1/sys/unseal"
 #: How both products say that a key does not decrypt the root key. The text is that of Go's AES-GCM.
 _WRONG_KEY = "message authentication failed"
 _CERTIFICATE = re.compile(r"-----BEGIN CERTIFICATE-----.*?-----END CERTIFICATE-----", re.DOTALL)
@@ -84,14 +85,14 @@ class HttpNewServers:
     def survey(self) -> tuple[NodeStatus, ...]:
         settings = self._settings
         probe = partial(probe_health, settings=settings, context=self._trust)
-        answers = list(ask_all(self._endpoints, settings, self._resolve, probe, 3 * settings.connect_seconds))
-        answers.sort(key=lambda answer: (self._endpoints.index(answer.address.endpoint), answer.address.ip))
+        results = list(ask_all(self._endpoints, settings, self._resolve, probe, 3 * settings.connect_seconds))
+        results.sort(key=lambda result: (self._endpoints.index(result.address.endpoint), result.address.ip))
         with ThreadPoolExecutor() as pool:
-            return tuple(pool.map(self._examine, answers))
+            return tuple(pool.map(self._examine, results))
 
     def node(self, status: NodeStatus) -> HttpNewNode:
-        place = ServerAddress(parse_address(status.address), status.ip)
-        return HttpNewNode(place, self._settings, self._trust)
+        address = ServerAddress(parse_address(status.address), status.ip)
+        return HttpNewNode(address, self._settings, self._trust)
 
     def _examine(self, answer: HealthAnswer) -> NodeStatus:
         status = _status_of(answer)
@@ -118,9 +119,9 @@ class HttpNewNode:
         return _status_of(probe_health(self._place, self._settings, self._trust))
 
     def examine(self, first: NodeStatus) -> NodeStatus:
-        """Add the facts about a node that did not say that it is initialised.
+        """Add version, seal and storage type to the status of a node that is not known to be initialised.
 
-        It is asked many times: behind a load balancer, an initialised node may answer next.
+        Queries the address many times: behind a load balancer, an initialised node may respond next.
         """
         doing = f"read the status of {self._place}"
         try:
@@ -147,66 +148,78 @@ class HttpNewNode:
         )
 
     def is_alone(self) -> bool:
-        replies = sample_health(self._connect, SAMPLES, {})
-        return all(reply.decode().get("initialized") is not False for reply in replies)
+        responses = sample_health(self._connect, SAMPLES, {})
+        return all(response.decode().get("initialized") is not False for response in responses)
 
     def initialize(self, seal: Seal) -> tuple[bytes, ...]:
-        """https://openbao.org/api-docs/system/init/ ."""
+        """Initialise the node, keep its root token, and return enough keys to unseal it.
+
+        https://openbao.org/api-docs/system/init/
+        """
         doing = f"initialise {self._place}"
         shares = {"secret_shares": seal.shares, "secret_threshold": seal.threshold}
         if seal.automatic:
             shares = {"recovery_shares": 1, "recovery_threshold": 1}
-        reply = self._ask(doing, "PUT", "/v1/sys/init", shares, slow=True)
+        response = self._ask(doing, "PUT", "/v1/sys/init", shares, slow=True)
         try:
-            response = msgspec.json.decode(reply.body, type=_InitResponse)
-            keys = tuple(b64decode(key) for key in response.keys_base64 or ())
+            body = msgspec.json.decode(response.body, type=_InitResponse)
+            keys = tuple(b64decode(key) for key in body.keys_base64 or ())
         except (msgspec.DecodeError, ValueError):
             raise LeaderLostError(doing, "the response contains no keys and no token") from None
-        self.token = response.root_token
+        self.token = body.root_token
         return keys[: seal.threshold]
 
     def unseal(self, keys: Sequence[bytes]) -> bool:
-        """https://openbao.org/api-docs/system/unseal/ ."""
+        """Reset any unseal progress, submit `keys`, and return whether the node is unsealed.
+
+        https://openbao.org/api-docs/system/unseal/
+        """
         doing = f"unseal {self._place}"
         if self._ask(doing, "GET", _SEAL_STATUS).decode().get("progress"):
             self._ask(doing, "PUT", _UNSEAL, {"reset": True})
         encoded = tuple(b64encode(key).decode() for key in keys)
         is_unsealed = False
         for key in encoded:
-            reply = self._call(doing, "PUT", _UNSEAL, {"key": key}, slow=True)
-            if reply.status != 200:
-                kind = KeysRefusedError if _WRONG_KEY.encode() in reply.body else RestoreRefusedError
-                raise kind(doing, f"the server returned {reply.describe(encoded)}")
-            is_unsealed = reply.decode().get("sealed") is False
+            response = self._call(doing, "PUT", _UNSEAL, {"key": key}, slow=True)
+            if response.status != 200:
+                error_class = (
+                    KeysRefusedError if _WRONG_KEY.encode() in response.body else RestoreRefusedError
+                )
+                raise error_class(doing, f"the server returned {response.describe(encoded)}")
+            is_unsealed = response.decode().get("sealed") is False
         return is_unsealed
 
     def membership(self) -> Standby:
-        """https://openbao.org/api-docs/system/storage/raft/ ."""
+        """Fetch the leader's entry in the Raft configuration, and its advertised API address.
+
+        https://openbao.org/api-docs/system/storage/raft/
+        """
         doing = f"read the Raft configuration of {self._place}"
-        reply = self._ask(doing, "GET", "/v1/sys/storage/raft/configuration", login=True)
+        response = self._ask(doing, "GET", "/v1/sys/storage/raft/configuration", login=True)
         try:
-            servers = msgspec.json.decode(reply.body, type=_RaftResponse).data.config.servers
+            servers = msgspec.json.decode(response.body, type=_RaftResponse).data.config.servers
         except msgspec.DecodeError:
             servers = []
-        own = next((server for server in servers if server.leader), None)
-        if own is None:
+        leader = next((server for server in servers if server.leader), None)
+        if leader is None:
             raise LeaderLostError(doing, "the configuration lists no leader")
         advertised = str(self._ask(doing, "GET", LEADER).decode().get("leader_address") or "")
-        return Standby(name=own.node_id, address=advertised, raft_address=own.address)
+        return Standby(name=leader.node_id, address=advertised, raft_address=leader.address)
 
     def load(self, chunks: Iterator[bytes], size: int) -> None:
         send(self._connect(), self.token, chunks, size, force=True, answer_seconds=_RESTORE_SECONDS)
 
     def knows_token(self) -> bool:
         doing = f"look up the throwaway token at {self._place}"
-        reply = self._call(doing, "GET", "/v1/auth/token/lookup-self", login=True)
-        if reply.status != 200 and not is_unknown_token(reply):
-            raise LeaderLostError(doing, f"the server returned {reply.describe((self.token,))}")
-        return reply.status == 200
+        response = self._call(doing, "GET", "/v1/auth/token/lookup-self", login=True)
+        if response.status != 200 and not is_unknown_token(response):
+            raise LeaderLostError(doing, f"the server returned {response.describe((self.token,))}")
+        return response.status == 200
 
     def join(self, leader_address: str) -> None:
-        """The node gets our CA for the leader's certificate, but never our client key."""
-        doing, connection = f"join {self._place} to {leader_address}", self._settings.connection
+        """Ask the node to join the leader. It gets our CA certificates, but never our client key."""
+        doing = f"join {self._place} to {leader_address}"
+        connection = self._settings.connection
         request = {"leader_api_addr": leader_address}
         if leader_address.startswith("https://"):
             request["leader_tls_servername"] = connection.server_name
@@ -214,8 +227,8 @@ class HttpNewNode:
                 # A CA file may hold a private key, too.
                 certificates = _CERTIFICATE.findall(read_authorities(connection.ca_file, doing))
                 request["leader_ca_cert"] = "\n".join(certificates)
-        reply = self._ask(doing, "POST", "/v1/sys/storage/raft/join", request, slow=True)
-        if reply.decode().get("joined") is not True:
+        response = self._ask(doing, "POST", "/v1/sys/storage/raft/join", request, slow=True)
+        if response.decode().get("joined") is not True:
             raise RestoreRefusedError(doing, "the server reported that it did not join")
 
     def interrupt(self) -> None:
@@ -232,12 +245,12 @@ class HttpNewNode:
         login: bool = False,
         slow: bool = False,
     ) -> Reply:
-        """As `_call`. Raises RestoreRefusedError unless the call succeeds."""
-        reply = self._call(doing, method, path, body, login=login, slow=slow)
-        if reply.status != 200:
-            why = f"the server returned {reply.describe((self.token,) if self.token else ())}"
+        """Send a request with `_call`, and raise RestoreRefusedError unless the status is 200."""
+        response = self._call(doing, method, path, body, login=login, slow=slow)
+        if response.status != 200:
+            why = f"the server returned {response.describe((self.token,) if self.token else ())}"
             raise RestoreRefusedError(doing, why, hint="check the server's log")
-        return reply
+        return response
 
     def _call(
         self,
@@ -263,21 +276,22 @@ class HttpNewNode:
 
 
 def _status_of(answer: HealthAnswer) -> NodeStatus:
-    place, leader = answer.address, answer.leader
-    initialized = {
+    address = answer.address
+    leader = answer.leader
+    initialized_by_state = {
         NodeState.ACTIVE: True,
         NodeState.STANDBY: True,
         NodeState.SEALED: True,
         NodeState.NOT_INITIALISED: False,
     }
     return NodeStatus(
-        address=place.endpoint.address,
-        ip=place.ip,
+        address=address.endpoint.address,
+        ip=address.ip,
         state=answer.state,
         description=answer.description,
-        initialized=initialized.get(answer.state),
-        # A name that does not resolve is a lasting failure, too.
-        tls_mismatch=answer.untrusted or (answer.lasting and bool(place.ip or answer.answered)),
+        initialized=initialized_by_state.get(answer.state),
+        # A name that does not resolve also fails permanently, but has neither an IP address nor a response.
+        tls_mismatch=answer.untrusted or (answer.lasting and bool(address.ip or answer.answered)),
         untrusted=answer.untrusted,
         version=leader.version if leader else "",
         product=leader.product if leader else "",

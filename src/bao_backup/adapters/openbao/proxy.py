@@ -1,4 +1,4 @@
-"""Reaches a server through the proxy that its own client would use: HTTP, HTTPS or SOCKS."""
+"""Connects to a server through the proxy that its own client would use: HTTP, HTTPS or SOCKS."""
 
 from __future__ import annotations
 
@@ -18,12 +18,12 @@ from bao_backup.net import proxy as rules
 from bao_backup.net.proxy import Proxy, ProxyError
 from bao_backup.net.timed_response import TimedResponse
 
-#: Seconds after which a proxy that takes no more data is given up. Callers have shorter timeouts.
+#: The timeout in seconds for a proxy that accepts no more data. Callers have shorter timeouts.
 _STALLED = 3600
 
 
 def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
-    """The proxy that the environment names for this server. None for a direct connection.
+    """Return the proxy that the environment configures for this server, or None to connect directly.
 
     Raises ConfigurationError if a variable of the server's client is invalid, or would expose the token.
     """
@@ -44,18 +44,21 @@ def proxy_for(endpoint: Endpoint, settings: ServerAccess) -> Proxy | None:
 def connect_through(
     proxy: Proxy, endpoint: Endpoint, seconds: float, trust: Callable[[], ssl.SSLContext]
 ) -> socket.socket:
-    """A connection that leads to the server, or for plain HTTP to an HTTP proxy. Raises ProxyError."""
+    """Open a tunnel to the server through `proxy`. Raises ProxyError.
+
+    For plain HTTP through an HTTP proxy there is no tunnel, and the socket is connected to the proxy itself.
+    """
     try:
         if proxy.socks:
             return proxy.open_socks(endpoint.host, endpoint.port, seconds)
-        with ExitStack() as failing:
-            stream = failing.enter_context(socket.create_connection((proxy.host, proxy.port), seconds))
+        with ExitStack() as cleanup:
+            stream = cleanup.enter_context(socket.create_connection((proxy.host, proxy.port), seconds))
             stream.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if proxy.scheme == "https":
-                stream = failing.enter_context(trust().wrap_socket(stream, server_hostname=proxy.host))
+                stream = cleanup.enter_context(trust().wrap_socket(stream, server_hostname=proxy.host))
             if endpoint.tls:
                 _open_tunnel(stream, proxy, endpoint)
-            failing.pop_all()
+            cleanup.pop_all()
             return _as_plain(stream) if endpoint.tls and isinstance(stream, ssl.SSLSocket) else stream
     except (OSError, UnicodeError, http.client.HTTPException) as error:
         raise ProxyError(f"the proxy {proxy} from {proxy.source} {_describe(error)}") from error
@@ -63,8 +66,8 @@ def connect_through(
 
 def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> None:
     target = endpoint.authority.encode("idna").decode()
-    more = "".join(f"{name}: {value}\r\n" for name, value in proxy.headers.items())
-    stream.sendall(f"CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{more}\r\n".encode())
+    extra_headers = "".join(f"{name}: {value}\r\n" for name, value in proxy.headers.items())
+    stream.sendall(f"CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n{extra_headers}\r\n".encode())
     with TimedResponse(stream, method="CONNECT") as response:
         response.begin()
     if response.status != 200:
@@ -72,27 +75,31 @@ def _open_tunnel(stream: socket.socket, proxy: Proxy, endpoint: Endpoint) -> Non
 
 
 def _as_plain(tunnel: ssl.SSLSocket) -> socket.socket:
-    """A socket that leads into the proxy's TLS. The server's TLS and a snapshot need a real one."""
-    ours, far = socket.socketpair()
-    ours.settimeout(tunnel.gettimeout())
+    """Return a plain socket whose data a thread relays through the TLS connection to the proxy.
+
+    The server's own TLS layer and the snapshot stream need a real socket.
+    """
+    client_end, relay_end = socket.socketpair()
+    client_end.settimeout(tunnel.gettimeout())
 
     def relay() -> None:
-        ends = {far.fileno(): (far, tunnel), tunnel.fileno(): (tunnel, far)}
+        directions = {relay_end.fileno(): (relay_end, tunnel), tunnel.fileno(): (tunnel, relay_end)}
         poll = select.poll()
-        for number in ends:
-            poll.register(number, select.POLLIN)
-        with far, tunnel, suppress(OSError):  # whoever uses the socket sees its end
+        for fd in directions:
+            poll.register(fd, select.POLLIN)
+        with relay_end, tunnel, suppress(OSError):  # the client sees the socket close
             while True:
-                for source, sink in (ends[number] for number, _ in poll.poll()):
+                for fd, _ in poll.poll():
+                    source, sink = directions[fd]
                     with suppress(ssl.SSLWantReadError):  # a record without data
                         source.setblocking(False)
                         if not (data := source.recv(1 << 16)):
                             return
-                        sink.settimeout(None if sink is far else _STALLED)
+                        sink.settimeout(None if sink is relay_end else _STALLED)
                         sink.sendall(data)
 
     threading.Thread(target=relay, name="proxy", daemon=True).start()
-    return ours
+    return client_end
 
 
 def _describe(error: Exception) -> str:

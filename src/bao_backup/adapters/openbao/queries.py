@@ -1,4 +1,4 @@
-"""Small calls to one node: what the login may do, whether the server knows it, the seal, the members."""
+"""Small requests to one node: the token and its capabilities, the seal, the time, markers and members."""
 
 from __future__ import annotations
 
@@ -19,80 +19,82 @@ from bao_backup.core.snapshot.contents import Seal
 
 #: The error of OpenBao and Vault for an unknown wrapping token.
 _NO_MARKER = "wrapping token is not valid or does not exist"
-#: In bytes: the list of all entities of a namespace may be long.
+#: Generous, since the list of all entities of a namespace may be long.
 _LONGEST_READ = 32 << 20
 
 
 def ask_capabilities(
     connection: ServerConnection, token: str, paths: Sequence[str]
 ) -> Mapping[str, frozenset[str]] | None:
-    """The token's rights at each path. None if it may not ask, or if the server lacks this call.
+    """Fetch the token's capabilities on each path. Returns None if that is denied or unsupported.
 
     https://openbao.org/api-docs/system/capabilities-self/ ; raises UnknownTokenError or LeaderLostError.
     """
     doing = f"read the login's permissions from {connection.place}"
-    reply = _ask(doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)})
-    if is_unknown_token(reply):
-        raise UnknownTokenError(doing, f"the server does not know the token ({reply.describe((token,))})")
-    if reply.status != 200:
+    response = _ask(doing, connection, "POST", "/v1/sys/capabilities-self", token, {"paths": list(paths)})
+    if is_unknown_token(response):
+        raise UnknownTokenError(doing, f"the server does not know the token ({response.describe((token,))})")
+    if response.status != 200:
         return None
-    answer = reply.decode()
-    data = answer.get("data")
-    found = data if isinstance(data, dict) else answer
-    return {path: _words(found.get(path)) for path in paths}
+    body = response.decode()
+    data = body.get("data")
+    by_path = data if isinstance(data, dict) else body
+    return {path: _words(by_path.get(path)) for path in paths}
 
 
 def ask_seal(connection: ServerConnection) -> Seal:
-    """The seal, from a node that may be sealed. Raises LeaderLostError.
+    """Fetch the seal's type and shares. Works on a sealed node. Raises LeaderLostError.
 
     https://openbao.org/api-docs/system/seal-status/
     """
     doing = f"read the seal status of {connection.place}"
-    reply = _ask(doing, connection, "GET", "/v1/sys/seal-status")
-    status = reply.decode()
-    shares, threshold = status.get("n"), status.get("t")
-    if reply.status != 200 or not isinstance(shares, int) or not isinstance(threshold, int):
+    response = _ask(doing, connection, "GET", "/v1/sys/seal-status")
+    status = response.decode()
+    shares = status.get("n")
+    threshold = status.get("t")
+    if response.status != 200 or not isinstance(shares, int) or not isinstance(threshold, int):
         raise LeaderLostError(
-            doing, f"the server returned {reply.describe()}, which is not an OpenBao response"
+            doing, f"the server returned {response.describe()}, which is not an OpenBao response"
         )
     return Seal(type=str(status.get("type", "")), shares=shares, threshold=threshold)
 
 
 def ask_time(connection: ServerConnection) -> datetime | None:
-    """The time of the node's clock, from the answer's body or its date. None if it has neither.
+    """Fetch the node's time from the health response's body or Date header. None if it has neither.
 
     https://openbao.org/api-docs/system/health/ (`server_time_utc`); raises LeaderLostError.
     """
     doing = f"read the clock of {connection.place}"
     # A standby's clock is as good: one address may lead to several nodes.
-    reply = _ask(doing, connection, "GET", "/v1/sys/health", any_status=True)
-    seconds = reply.decode().get("server_time_utc")
+    response = _ask(doing, connection, "GET", "/v1/sys/health", any_status=True)
+    seconds = response.decode().get("server_time_utc")
     try:
         if isinstance(seconds, int) and seconds > 0:
             return bounded_time(datetime.fromtimestamp(seconds, UTC))
-        dated = parsedate_to_datetime(reply.headers.get("date", ""))
-        return bounded_time(dated.replace(tzinfo=dated.tzinfo or UTC))
+        date = parsedate_to_datetime(response.headers.get("date", ""))
+        return bounded_time(date.replace(tzinfo=date.tzinfo or UTC))
     except (ValueError, OverflowError, OSError):
         return None
 
 
 def ask_for_login(connection: ServerConnection, token: str) -> LoginFacts:
-    """Facts about the token. The default policy lets a token read them.
+    """Look up the token's validity, remaining uses and TTL. The default policy allows this.
 
     https://openbao.org/api-docs/auth/token/ ; raises LeaderLostError.
     """
     doing = f"look up the login token at {connection.place}"
-    reply = _ask(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
-    if reply.status == 403:
-        return LoginFacts(known=False if is_unknown_token(reply) else None)
-    data = reply.decode().get("data")
-    if reply.status != 200 or not isinstance(data, dict):
-        raise LeaderLostError(doing, f"the server returned {reply.describe((token,))}")
-    uses, left = data.get("num_uses"), data.get("ttl")
+    response = _ask(doing, connection, "GET", "/v1/auth/token/lookup-self", token)
+    if response.status == 403:
+        return LoginFacts(known=False if is_unknown_token(response) else None)
+    data = response.decode().get("data")
+    if response.status != 200 or not isinstance(data, dict):
+        raise LeaderLostError(doing, f"the server returned {response.describe((token,))}")
+    uses = data.get("num_uses")
+    ttl = data.get("ttl")
     return LoginFacts(
         known=True,
         uses_left=uses if isinstance(uses, int) and uses > 0 else None,
-        seconds_left=left if isinstance(left, int) and left > 0 else None,
+        seconds_left=ttl if isinstance(ttl, int) and ttl > 0 else None,
         periodic=bool(data.get("period")),
     )
 
@@ -106,63 +108,68 @@ def write_marker(connection: ServerConnection, token: str, seconds: float) -> tu
     https://openbao.org/api-docs/system/wrapping-wrap/ ; raises LeaderLostError.
     """
     doing = f"write a marker to {connection.place}"
-    wanted = {"X-Vault-Wrap-TTL": f"{seconds:.0f}s"}
-    reply = _ask(doing, connection, "POST", "/v1/sys/wrapping/wrap", token, {"for": "bao-backup"}, wanted)
-    given = reply.decode().get("wrap_info")
-    if reply.status != 200 or not isinstance(given, dict):
+    ttl_header = {"X-Vault-Wrap-TTL": f"{seconds:.0f}s"}
+    response = _ask(
+        doing, connection, "POST", "/v1/sys/wrapping/wrap", token, {"for": "bao-backup"}, ttl_header
+    )
+    wrap_info = response.decode().get("wrap_info")
+    if response.status != 200 or not isinstance(wrap_info, dict):
         return "", 0.0
-    marker, lives = given.get("token"), given.get("ttl")
-    return (marker, float(lives)) if isinstance(marker, str) and isinstance(lives, int) else ("", 0.0)
+    marker = wrap_info.get("token")
+    ttl = wrap_info.get("ttl")
+    return (marker, float(ttl)) if isinstance(marker, str) and isinstance(ttl, int) else ("", 0.0)
 
 
 def ask_for_marker(connection: ServerConnection, marker: str) -> bool:
     """Whether the server's data has the marker; no login is needed.
 
-    https://openbao.org/api-docs/system/wrapping-lookup/ ; raises LeaderLostError if the answer is unclear.
+    https://openbao.org/api-docs/system/wrapping-lookup/ ; raises LeaderLostError on an unclear response.
     """
     doing = f"look for the marker at {connection.place}"
-    reply = _ask(
+    response = _ask(
         doing, connection, "POST", "/v1/sys/wrapping/lookup", body={"token": marker}, any_status=True
     )
-    if reply.status == 200 and isinstance(reply.decode().get("data"), dict):
+    if response.status == 200 and isinstance(response.decode().get("data"), dict):
         return True
-    if reply.status == 400 and reply.decode().get("errors") == [_NO_MARKER]:
+    if response.status == 400 and response.decode().get("errors") == [_NO_MARKER]:
         return False
-    raise LeaderLostError(doing, f"the server returned {reply.describe((marker,))}")
+    raise LeaderLostError(doing, f"the server returned {response.describe((marker,))}")
 
 
 def ask_members(connection: ServerConnection, token: str) -> tuple[str, ...] | None:
-    """The addresses of the Raft members. None if the token may not ask.
+    """Fetch the addresses of the Raft members, or None if the token may not list them.
 
     https://openbao.org/api-docs/system/storage/raft/ ; raises LeaderLostError.
     """
     doing = f"list the cluster members at {connection.place}"
-    reply = _ask(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
-    data = reply.decode().get("data")
+    response = _ask(doing, connection, "GET", "/v1/sys/storage/raft/configuration", token)
+    data = response.decode().get("data")
     config = data.get("config") if isinstance(data, dict) else None
     servers = config.get("servers") if isinstance(config, dict) else None
-    if reply.status != 200 or not isinstance(servers, list):
+    if response.status != 200 or not isinstance(servers, list):
         return None
     return tuple(str(server.get("address", "")) for server in servers if isinstance(server, dict))
 
 
 def ask_own(connection: ServerConnection, token: str, path: str) -> OwnAnswer:
-    """One read, which the node answers itself or redirects. It is never repeated: the node is what counts.
+    """Read `path` with forwarding disabled: the node serves it itself, or redirects.
+
+    Never retries, since the response of this particular node is what matters.
 
     https://openbao.org/docs/concepts/ha/ ; raises LeaderLostError.
     """
     doing = f"read {path} at {connection.place}"
-    sent = headers(token) | {"X-Vault-No-Request-Forwarding": "true"}
+    request_headers = headers(token) | {"X-Vault-No-Request-Forwarding": "true"}
     try:
         with closing(connection):
-            reply = ask_once(connection, "GET", f"/v1/{path}", None, sent, limit=_LONGEST_READ)
+            response = ask_once(connection, "GET", f"/v1/{path}", None, request_headers, limit=_LONGEST_READ)
     except (OSError, http.client.HTTPException) as error:
         raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
-    if reply.status != 200:
-        return OwnAnswer(reply.status, {})
-    if not (answer := reply.decode()):
+    if response.status != 200:
+        return OwnAnswer(response.status, {})
+    if not (body := response.decode()):
         raise LeaderLostError(doing, "the server returned 200, but not an OpenBao response")
-    data = answer.get("data", answer)
+    data = body.get("data", body)
     return OwnAnswer(200, data if isinstance(data, dict) else {})
 
 
@@ -177,21 +184,21 @@ def _ask(
     *,
     any_status: bool = False,
 ) -> Reply:
-    """One call. Raises LeaderLostError without an answer.
+    """Send one request. Raises LeaderLostError if there is no response.
 
     Unless `any_status` is set, also raises it for temporary failures, such as the response of a standby.
     """
     try:
-        reply = call(connection, method, path, token=token, body=body, more_headers=more_headers)
+        response = call(connection, method, path, token=token, body=body, more_headers=more_headers)
     except (OSError, http.client.HTTPException) as error:
         raise LeaderLostError(doing, explain(error, connection.settings.connect_seconds)) from error
-    if any_status or reply.status == 403:
-        return reply
-    if refusal := read_refusal(doing, reply, (token,) if token else ()):
-        raise refusal
-    return reply
+    if any_status or response.status == 403:
+        return response
+    if failure := read_refusal(doing, response, (token,) if token else ()):
+        raise failure
+    return response
 
 
 def _words(given: object) -> frozenset[str]:
-    """The capabilities of one path. A path that is missing in the response is denied."""
-    return frozenset(str(word) for word in given) if isinstance(given, list) else frozenset({"deny"})
+    """Parse the capabilities of one path. A path that is missing from the response is denied."""
+    return frozenset(str(name) for name in given) if isinstance(given, list) else frozenset({"deny"})

@@ -29,9 +29,10 @@ from bao_backup.core.errors.restore import (
 )
 from bao_backup.core.errors.server import LeaderLostError, ServerThrottledError
 
-PATH, FORCE_PATH = "sys/storage/raft/snapshot", "sys/storage/raft/snapshot-force"
-#: The number of bytes that are held back until the source has ended. It is more than the last member of an
-#: archive with the longest end of a tar (20 blocks), even without compression.
+PATH = "sys/storage/raft/snapshot"
+FORCE_PATH = "sys/storage/raft/snapshot-force"
+#: How much to hold back until the source has ended. Even without compression, this covers the archive's last
+#: member and the longest tar trailer (20 blocks).
 HELD_BACK = 64 << 10
 _ANSWER_LIMIT = 1 << 16
 _TOO_LARGE = 413
@@ -57,23 +58,23 @@ def send(
     answer_seconds: float,
     long_seconds: float = LONG_FOR_A_SERVER_SECONDS,
 ) -> None:
-    """Send `size` bytes from `chunks`, and return when the server has accepted them.
+    """Upload `size` bytes from `chunks`, and return when the server has accepted them.
 
-    `answer_seconds` is the timeout for the response after the last byte. If the connection breaks after
-    `long_seconds`, the hint mentions the server's read timeout. The connection is closed afterwards, and
-    `connection.shut_down` ends it from any thread. Raises the errors of the port.
+    `response_timeout` is the seconds to wait after the last byte. If the connection breaks after
+    `slow_upload_seconds`, the hint mentions the server's read timeout. The connection is closed afterwards,
+    and `connection.shut_down` aborts it from any thread. Raises the errors of `Bao.restore`.
     """
     path = FORCE_PATH if force else PATH
-    sending = _RestoreRequest(connection, token, size, path, answer_seconds, long_seconds)
+    upload = _RestoreRequest(connection, token, size, path, answer_seconds, long_seconds)
     try:
-        sending.connect()
-        sending.send(chunks)
-        reply = sending.wait()
-    except _AnsweredError as answered:
-        reply = answered.reply
+        upload.connect()
+        upload.send(chunks)
+        response = upload.wait()
+    except _AnsweredError as early:
+        response = early.reply
     finally:
-        sending.close()
-    sending.judge(reply)
+        upload.close()
+    upload.judge(response)
 
 
 class _AnsweredError(Exception):
@@ -84,7 +85,7 @@ class _AnsweredError(Exception):
 
 
 class _RestoreRequest:
-    """One restore call under way."""
+    """One restore request in progress."""
 
     def __init__(
         self,
@@ -113,7 +114,7 @@ class _RestoreRequest:
     def connect(self) -> None:
         """Connect, and send the request's headers. Raises LeaderLostError."""
         connection = self._connection
-        more = {"Content-Type": "application/gzip", "Content-Length": str(self._size)}
+        content_headers = {"Content-Type": "application/gzip", "Content-Length": str(self._size)}
         try:
             connect_to_leader(connection)
             if connection.ended:
@@ -121,7 +122,7 @@ class _RestoreRequest:
             self._socket: socket.socket = connection.sock
             self._socket.settimeout(self._stall_seconds)
             connection.putrequest("POST", f"/v1/{self._path}", skip_accept_encoding=True)
-            for name, value in (headers(self._token) | more).items():
+            for name, value in (headers(self._token) | content_headers).items():
                 connection.putheader(name, value)
             connection.endheaders()
             self._begun = time.monotonic()
@@ -133,37 +134,38 @@ class _RestoreRequest:
         self._selector.register(self._socket, selectors.EVENT_READ | selectors.EVENT_WRITE)
 
     def close(self) -> None:
-        """Close the connection. Close the reader first: it keeps the socket open."""
+        """Close the connection, starting with the reader, which would keep the socket open."""
         if self._answer is not None:
             self._answer.close()
         self._selector.close()
         self._connection.close()
 
     def send(self, chunks: Iterator[bytes]) -> None:
-        """Send the body. Send its end only after `chunks` has ended at the announced size."""
+        """Send the body, holding back its tail until `chunks` has ended at the announced size."""
         held: list[bytes] = []
-        waiting = total = 0
+        held_bytes = 0
+        total = 0
         for chunk in chunks:
             total += len(chunk)
             if total > self._size:
                 why = f"the snapshot is longer than the announced {self._size} bytes"
                 raise self._cut_off(why)
             held.append(chunk)
-            waiting += len(chunk)
-            # If the newest chunk is long enough to be held back, send all others.
-            while len(held) > 1 and waiting - len(held[0]) >= HELD_BACK:
-                waiting -= len(held[0])
+            held_bytes += len(chunk)
+            # Send the oldest chunks, as long as the remaining ones are enough to hold back.
+            while len(held) > 1 and held_bytes - len(held[0]) >= HELD_BACK:
+                held_bytes -= len(held[0])
                 self._send_early(held.pop(0))
         if total != self._size:
             raise self._cut_off(f"the snapshot ended at {total} of {self._size} bytes")
-        end = b"".join(held)
-        kept = min(len(end), HELD_BACK)
-        if early := end[: len(end) - kept]:
-            self._send_early(early)
-        self._send_end(end[len(end) - kept :])
+        rest = b"".join(held)
+        tail_start = max(len(rest) - HELD_BACK, 0)
+        if tail_start:
+            self._send_early(rest[:tail_start])
+        self._send_end(rest[tail_start:])
 
     def wait(self) -> Reply:
-        """Wait for the answer after the last byte. Raises RestoreUnknownError if there is none."""
+        """Wait for the response after the last byte. Raises RestoreUnknownError if there is none."""
         try:
             self._socket.settimeout(self._answer_seconds)
             return self._read_answer()
@@ -171,7 +173,7 @@ class _RestoreRequest:
             raise self._unknown(self._why(error, self._answer_seconds)) from error
 
     def judge(self, reply: Reply) -> None:
-        """Return if the response means that the snapshot was accepted. Otherwise raise."""
+        """Raise unless the response means that the snapshot was accepted."""
         why = f"the server returned {reply.describe((self._token,))}"
         if reply.status in (200, 204) and self._ending:
             return
@@ -185,14 +187,14 @@ class _RestoreRequest:
         raise self._verdict(reply, why)
 
     def _verdict(self, reply: Reply, why: str) -> BaoBackupError:
-        """The error for a response that means that nothing was applied."""
-        refusal = read_refusal(self._doing, reply, (self._token,))
-        if reply.status == 403 and refusal is None:
+        """Build the error for a response that means that nothing was applied."""
+        error = read_refusal(self._doing, reply, (self._token,))
+        if reply.status == 403 and error is None:
             policy = f'the policy needs: path "{self._path}" {{ capabilities = ["update"] }}'
             hint = f"{policy}, and the token must belong to the root namespace"
             return RestoreDeniedError(self._doing, why, hint=hint)
-        if limit := listener_hint(reply):
-            return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit}")
+        if limit_hint := listener_hint(reply):
+            return RestoreRefusedError(self._doing, why, hint=f"nothing was applied; {limit_hint}")
         if reply.status == _TOO_LARGE:
             hint = (
                 "raise the body size limit of any proxy (client_max_body_size), or the server's "
@@ -200,8 +202,8 @@ class _RestoreRequest:
             )
             return RestoreRefusedError(self._doing, why, hint=hint)
         # A server also responds with 500 to a body that it cannot read.
-        if refusal is not None and reply.status != 500:
-            return refusal
+        if error is not None and reply.status != 500:
+            return error
         if reply.status == 500:
             # The server could not read a snapshot that was verified before. Other unseal keys would give a
             # 400.
@@ -209,7 +211,7 @@ class _RestoreRequest:
         return RestoreRefusedError(self._doing, why)
 
     def _send_early(self, content: bytes) -> None:
-        """Send all but the end. Raises RestoreCutOffError."""
+        """Send data that precedes the held-back tail. Raises RestoreCutOffError."""
         self._check_for_answer()
         try:
             self._write(content)
@@ -218,7 +220,10 @@ class _RestoreRequest:
             raise self._cut_off(self._why_not_sent(error), self._hint()) from error
 
     def _send_end(self, content: bytes) -> None:
-        """Send the end. Raises RestoreUnknownError."""
+        """Send the held-back tail, with which the server can apply the snapshot.
+
+        Raises RestoreUnknownError.
+        """
         self._check_for_answer()
         self._ending = True
         try:
@@ -239,44 +244,44 @@ class _RestoreRequest:
             view = view[count:]
 
     def _wait_until_writable(self) -> None:
-        """Return when more can be sent. Raises TimeoutError, or _AnsweredError."""
-        end = time.monotonic() + self._stall_seconds
+        """Wait until the socket accepts more data. Raises TimeoutError, or _EarlyResponseError."""
+        deadline = time.monotonic() + self._stall_seconds
         interest = selectors.EVENT_READ | selectors.EVENT_WRITE
         while True:
             self._selector.modify(self._socket, interest)
-            ready = self._selector.select(max(0.0, end - time.monotonic()))
+            ready = self._selector.select(max(0.0, deadline - time.monotonic()))
             if not ready:
                 raise TimeoutError
             if ready[0][1] & selectors.EVENT_WRITE:
                 return
             self._check_for_answer()
-            interest = selectors.EVENT_WRITE  # data of TLS itself, or the end of the connection
+            interest = selectors.EVENT_WRITE  # the readable data was TLS-internal, or the connection's end
 
     def _check_for_answer(self) -> None:
-        """Raise _AnsweredError if the server has answered before the end of the body."""
+        """Raise _EarlyResponseError if the server has responded before the end of the body."""
         if self._connection.ended:
             raise self._unknown(_OURS) if self._ending else self._cut_off(_OURS)
         try:
-            waits = bool(self._reader.peek(1))
+            has_data = bool(self._reader.peek(1))
         except (OSError, ValueError):
             return  # nothing yet, or the end of the connection, which the next write reports
-        if waits:
+        if has_data:
             self._raise_answer(self._stall_seconds)
 
     def _raise_answer(self, seconds: float) -> None:
-        """Raise _AnsweredError if a response arrives within this number of seconds."""
+        """Raise _EarlyResponseError if a response arrives within `timeout` seconds."""
         if self._connection.ended:
             return
         try:
             self._socket.settimeout(seconds)
-            reply = self._read_answer()
+            response = self._read_answer()
         except (OSError, ValueError, http.client.HTTPException):
             return
-        raise _AnsweredError(reply)
+        raise _AnsweredError(response)
 
     def _read_answer(self) -> Reply:
-        holder = cast("socket.socket", _Answering(self._reader))
-        with http.client.HTTPResponse(holder, method="POST") as response:
+        sock = cast("socket.socket", _Answering(self._reader))
+        with http.client.HTTPResponse(sock, method="POST") as response:
             response.begin()
             return Reply(response.status, response.headers, response.read(_ANSWER_LIMIT))
 
@@ -292,7 +297,7 @@ class _RestoreRequest:
         return RestoreCutOffError(self._doing, f"{why} after {self._sent} bytes", hint=hint)
 
     def _hint(self) -> str | None:
-        """The hint for a server that stopped reading after a long time. None if the time was short."""
+        """Return a hint about the server's read timeout if the upload was slow, or else None."""
         return _TOO_SLOW if time.monotonic() - self._begun >= self._long_seconds else None
 
     def _unknown(self, why: str) -> RestoreUnknownError:

@@ -1,4 +1,4 @@
-"""Makes a root token from unseal keys, without a login.
+"""Generates a root token from unseal keys, without a login.
 
 In OpenBao 2.6 and 2.7, the program `bao operator generate-root` uses endpoints that require a token. The two
 calls here require none, if the server's configuration allows that. Vault 2 needs such a setting, too.
@@ -29,9 +29,9 @@ _OPEN = "wait for that attempt to finish, or cancel it by rerunning with --cance
 
 
 class RootTokenMaker:
-    """One attempt to make a root token. A server has one attempt at a time.
+    """One attempt to generate a root token. A server allows one attempt at a time.
 
-    `cancel_open` cancels an attempt that is open there, with the keys that people gave to it.
+    `cancel_open` cancels an attempt that is already in progress, which discards the keys entered for it.
     """
 
     def __init__(self, leader: Leader, settings: ServerAccess, *, cancel_open: bool = False) -> None:
@@ -42,22 +42,22 @@ class RootTokenMaker:
         self._doing = f"generate a root token at {leader.address}"
 
     def make(self, ask_share: Callable[[int, int], bytes]) -> str:
-        """Begin, send as many key shares as the server requires, and return the token.
+        """Start an attempt, send as many key shares as the server requires, and return the token.
 
         Args:
-            ask_share: returns a share, from its number and the number of required shares.
+            get_share: returns a share, given its number and the number of required shares.
 
         A failed attempt is cancelled at the server. Raises LoginError (also if another attempt is open),
-        ConfigurationError, LeaderLostError, and the errors of `ask_share`.
+        ConfigurationError, LeaderLostError, and the errors of `get_share`.
         """
         if self._call("GET", "attempt", None).get("started") is True:
             if not self._cancel_open:
                 raise LoginError(self._doing, "another attempt is in progress", hint=_OPEN)
             self._call("DELETE", "attempt", None)
-        begun = self._call("POST", "attempt", {})
-        nonce = str(begun.get("nonce", ""))
+        attempt = self._call("POST", "attempt", {})
+        nonce = str(attempt.get("nonce", ""))
         try:
-            return self._send_shares(begun, nonce, ask_share)
+            return self._send_shares(attempt, nonce, ask_share)
         except BaseException:
             with suppress(BaoBackupError):  # the first error counts
                 if self._call("GET", "attempt", None).get("nonce") == nonce:
@@ -67,12 +67,14 @@ class RootTokenMaker:
     def _send_shares(
         self, begun: dict[str, object], nonce: str, ask_share: Callable[[int, int], bytes]
     ) -> str:
-        one_time_pad, required = str(begun.get("otp", "")), begun.get("required")
-        for number in range(1, (required if isinstance(required, int) else 1) + 1):
-            share = b64encode(ask_share(number, required if isinstance(required, int) else 1)).decode()
-            found = self._call("POST", "update", {"nonce": nonce, "key": share}, share)
-            if found.get("complete") is True:
-                return self._decode(str(found.get("encoded_token", "")), one_time_pad)
+        one_time_pad = str(begun.get("otp", ""))
+        required = begun.get("required")
+        share_count = required if isinstance(required, int) else 1
+        for number in range(1, share_count + 1):
+            share = b64encode(ask_share(number, share_count)).decode()
+            progress = self._call("POST", "update", {"nonce": nonce, "key": share}, share)
+            if progress.get("complete") is True:
+                return self._decode(str(progress.get("encoded_token", "")), one_time_pad)
         raise LoginError(
             self._doing, "the server requires more keys than it announced", hint="check the server's log"
         )
@@ -81,12 +83,12 @@ class RootTokenMaker:
         self, method: str, path: str, body: dict[str, object] | None, share: str = ""
     ) -> dict[str, object]:
         try:
-            reply = call(self._session.connect(), method, f"{_PATH}/{path}", body=body)
+            response = call(self._session.connect(), method, f"{_PATH}/{path}", body=body)
         except (OSError, http.client.HTTPException) as error:
             raise LeaderLostError(self._doing, explain(error, self._settings.connect_seconds)) from error
-        if reply.status not in (200, 204):
-            raise self._refusal(reply, share)
-        return reply.decode()
+        if response.status not in (200, 204):
+            raise self._refusal(response, share)
+        return response.decode()
 
     def _refusal(self, reply: Reply, share: str) -> Exception:
         why = f"the server returned {reply.describe((share,) if share else ())}"
@@ -99,7 +101,7 @@ class RootTokenMaker:
         return LoginError(self._doing, why, hint=hint)
 
     def _decode(self, encoded: str, one_time_pad: str) -> str:
-        """The token: XOR of what the server sent and the one-time pad of this attempt."""
+        """Decode the token by XORing the server's value with the attempt's one-time pad."""
         # The error is not chained: it would hold a part of the token.
         with suppress(ValueError):
             pairs = zip(b64decode(encoded + "=" * (-len(encoded) % 4)), one_time_pad.encode(), strict=True)
@@ -111,7 +113,7 @@ class RootTokenMaker:
 
 
 def _how_to_allow(server: Leader) -> str:
-    """What to do if this product and version refuses the calls without a token."""
+    """Return a hint on how to allow unauthenticated generate-root calls in this product and version."""
     if server.product == VAULT and server.version.startswith(("0.", "1.")):
         return (
             f"Vault {server.version} needs no token for this: use the server's own address, bypassing any "

@@ -1,7 +1,7 @@
-"""The one way to a live cluster: connections whose calls are answered from the leader's data.
+"""The single source of connections to a live cluster. Their requests are served from the leader's data.
 
-Behind a load balancer, a standby or a removed node may answer a read from its own, older data. A snapshot is
-checked by its Raft index instead (`snapshot/checked.py`).
+Behind a load balancer, a standby or a removed node may serve a read from its own, older data. A snapshot is
+checked by its Raft index instead (`snapshot/freshness.py`).
 """
 
 from __future__ import annotations
@@ -26,20 +26,21 @@ from bao_backup.core.server.routes import Balancing, Route, StandbyReads, standb
 #: A Raft index that no node has reached.
 _UNREACHED = str(2**63 - 1)
 #: The status of `sys/health` on a standby, and on a performance standby of Vault Enterprise.
-_STANDBY, _PERFORMANCE_STANDBY = 429, 473
+_STANDBY = 429
+_PERFORMANCE_STANDBY = 473
 
 
 @dataclass
 class LeaderSession:
-    """A leader at the address at which it was found."""
+    """Creates connections to the leader, at the address where it was found."""
 
     leader: Leader
     settings: ServerAccess
     context: ssl.SSLContext
-    #: Waits for a rate limit. It may raise to end the call.
+    #: Waits after a rate limit. It may raise to abort the call.
     pause: Callable[[float, str], None] = sleep
     on_handshake: Callable[[ssl.SSLSocket], None] = lambda _: None
-    #: What is known about addresses. Sessions with one cluster may share it.
+    #: The cache of detected routes. Sessions with one cluster may share it.
     routes: dict[ServerAddress, Route] = field(default_factory=dict)
 
     def __post_init__(self) -> None:
@@ -55,14 +56,17 @@ class LeaderSession:
 
     @classmethod
     def certain(cls, settings: ServerAccess) -> LeaderSession:
-        """A session in which no other node's data can answer, at the first address that allows one.
+        """Open a session that never reads a standby's data, at the first address that guarantees this.
 
-        Raises UncertainNodeError if none does, and as `find_leader` and `route`.
+        Raises UncertainNodeError if no address does, and the errors of `find_leader` and `route`.
         """
-        context, endpoints = tls_context(settings), settings.connection.endpoints
+        context = tls_context(settings)
+        endpoints = settings.connection.endpoints
         session = cls(find_leader(endpoints, settings, context, resolve), settings, context)
         while not session._shuts_out_standbys():
-            endpoints = tuple(each for each in endpoints if each.address != session.leader.address)
+            endpoints = tuple(
+                endpoint for endpoint in endpoints if endpoint.address != session.leader.address
+            )
             try:
                 session = cls(find_leader(endpoints, settings, context, resolve), settings, context)
             except LeaderError:
@@ -70,41 +74,48 @@ class LeaderSession:
         return session
 
     def connect(self) -> ServerConnection:
-        """A new connection. Its calls get the leader's data where the server or the known route allows."""
+        """Create a connection that is steered to the leader, as far as the server and the route allow."""
         connection = self._connect_to_any()
-        known = self.routes.get(self.address, Route()).balancing
-        connection.forwarding, connection.is_balanced = self.forwarding, self.is_balanced
+        balancing = self.routes.get(self.address, Route()).balancing
+        connection.forwarding = self.forwarding
+        connection.is_balanced = self.is_balanced
         connection.to_leader = self._always_checked or (
-            known is Balancing.PER_CONNECTION and not self.leader.standby
+            balancing is Balancing.PER_CONNECTION and not self.leader.standby
         )
         return connection
 
     def route(self) -> Route:
-        """Find out once what the address is. Raises LeaderLostError or LeaderError."""
+        """Detect and cache how the address is routed. Raises LeaderLostError or LeaderError."""
         if self.address not in self.routes:
             self.routes[self.address] = find_route(self._connect_to_any)
         return self.routes[self.address]
 
     def is_balanced(self) -> bool:
-        """Whether the leader and other nodes answer at this address."""
+        """Whether both the leader and other nodes respond at this address."""
         try:
             return not self.leader.standby and self.route().balancing is not Balancing.NONE
         except LeaderLostError:
-            return False  # the leader does not answer there, so asking again would not reach it
+            return False  # the leader does not respond there, so a retry would not reach it
 
     def _shuts_out_standbys(self) -> bool:
-        """Whether every call can be kept from a standby's data. A proxy may drop the headers, so try them."""
-        alone = self.route().balancing is Balancing.NONE
+        """Configure the session so that no request reads a standby's data, and return whether that worked.
+
+        Tests the forwarding headers, since a proxy may drop them. If they fail, each connection is checked to
+        reach the leader instead.
+        """
+        is_single_node = self.route().balancing is Balancing.NONE
         if self._reads is StandbyReads.NEVER:
             return True
-        replies = sample_health(self._connect_to_any, 1 if alone else SAMPLES, self.forwarding)
-        if self.forwarding and any(reply.status == 400 for reply in replies):
+        responses = sample_health(self._connect_to_any, 1 if is_single_node else SAMPLES, self.forwarding)
+        if self.forwarding and any(response.status == 400 for response in responses):
             self.forwarding.clear()
-        serving = _PERFORMANCE_STANDBY if self._reads is StandbyReads.SOME else _STANDBY
-        seen = any(reply.status == serving and "sealed" in reply.decode() for reply in replies)
-        if not seen and (self.forwarding or self._reads is StandbyReads.SOME):
+        standby_status = _PERFORMANCE_STANDBY if self._reads is StandbyReads.SOME else _STANDBY
+        standby_responded = any(
+            response.status == standby_status and "sealed" in response.decode() for response in responses
+        )
+        if not standby_responded and (self.forwarding or self._reads is StandbyReads.SOME):
             return True
-        self._always_checked = True  # also a single node may lose its leadership while somebody is asked
+        self._always_checked = True  # even a single node may lose leadership during a prompt
         return self.route().balancing is not Balancing.PER_REQUEST
 
     def _uncertain(self) -> BaoBackupError:
@@ -112,11 +123,12 @@ class LeaderSession:
 
         route = self.route()
         why = f"the address is {route.describe()}, and a standby behind it may return stale data"
-        own = f": it advertises {route.leader_address}" if route.leader_address else ""
-        hint = f"nothing was changed; pass the leader's own address with --to{own}"
+        advertised = f": it advertises {route.leader_address}" if route.leader_address else ""
+        hint = f"nothing was changed; pass the leader's own address with --to{advertised}"
         return UncertainNodeError(f"read the leader's data through {self.leader.address}", why, hint=hint)
 
     def _connect_to_any(self) -> ServerConnection:
         connection = ServerConnection(self.address, self.settings, self.context)
-        connection.pause, connection.on_handshake = self.pause, self.on_handshake
+        connection.pause = self.pause
+        connection.on_handshake = self.on_handshake
         return connection

@@ -1,4 +1,4 @@
-"""The port `ServerSetup`: what the operator of a new server does, over HTTP."""
+"""The port `ServerSetup` over HTTP: initialises, unseals, loads and queries a drill's server."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class HttpServerSetup:
             auth=Auth(method=AuthMethod.TOKEN),
             connect_seconds=30.0,
         )
-        self._trust = trust("")  # slow to make, and of no use on a socket
+        self._trust = trust("")  # slow to build, and unused on a Unix socket
         self._node = HttpNewNode(self._address, self._settings, self._trust)
 
     @property
@@ -70,7 +70,7 @@ class HttpServerSetup:
             raise DrillFailedError(doing, _STILL_SEALED)
 
     def unlock_namespace(self, path: str) -> None:
-        """A root token needs no unlock key."""
+        """Lift the namespace's API lock. A root token needs no unlock key."""
         doing = f"unlock the namespace {path} in the drill's server"
         self._ask(doing, "PUT", _in_parent(path, "api-lock/unlock/{}"), {})
 
@@ -93,33 +93,39 @@ class HttpServerSetup:
             yield from stream
 
     def ask_mount(self, mount: Mount) -> str:
-        """Every plugin answers `path-help` by itself, whatever its type, and calls nobody for that."""
+        """Request the mount's `path-help`. Returns "" on success, or else a description of the response.
+
+        Every plugin serves `path-help` itself, whatever its type, without contacting an external system.
+        """
         path = mount.full_path
-        reply = self._call(f"query {path} on the drill's server", "GET", f"/v1/{quote(path)}?help=1")
-        return "" if reply.status == 200 else reply.describe()
+        response = self._call(f"query {path} on the drill's server", "GET", f"/v1/{quote(path)}?help=1")
+        return "" if response.status == 200 else response.describe()
 
     def read_secret(self, mount: Mount, name: str) -> Mapping[str, Any] | None:
-        """https://openbao.org/api-docs/secret/kv/ ."""
+        """Read the fields of a KV secret, or return None if it does not exist.
+
+        https://openbao.org/api-docs/secret/kv/
+        """
         folder = "data/" if mount.version == 2 else ""
         path = f"/v1/{quote(mount.full_path + folder + name)}"
         doing = f"read {mount.full_path}{name} from the drill's server"
-        reply = self._call(doing, "GET", path)
-        if reply.status == 404:
+        response = self._call(doing, "GET", path)
+        if response.status == 404:
             return None
-        if reply.status != 200:
-            raise DrillFailedError(doing, f"the server returned {reply.describe()}")
-        body: Any = reply.decode()
-        if "data" not in body:  # `call` reads no more
+        if response.status != 200:
+            raise DrillFailedError(doing, f"the server returned {response.describe()}")
+        body: Any = response.decode()
+        if "data" not in body:  # `call` truncated the body at its size limit
             raise DrillInconclusiveError(doing, "the response is larger than 1 MiB: choose a smaller secret")
         fields: dict[str, Any] = body["data"]["data"] if mount.version == 2 else body["data"]
         return fields
 
     def _ask(self, doing: str, method: str, path: str, body: Mapping[str, object]) -> dict[str, Any]:
-        """The JSON of the response. Raises DrillFailedError if the call fails."""
-        reply = self._call(doing, method, path, body)
-        if reply.status not in (200, 204):
-            raise DrillFailedError(doing, f"the server returned {reply.describe()}")
-        return reply.decode()
+        """Send a request, and return the decoded response. Raises DrillFailedError on an error status."""
+        response = self._call(doing, method, path, body)
+        if response.status not in (200, 204):
+            raise DrillFailedError(doing, f"the server returned {response.describe()}")
+        return response.decode()
 
     def _call(self, doing: str, method: str, path: str, body: Mapping[str, object] | None = None) -> Reply:
         try:
@@ -132,14 +138,14 @@ class HttpServerSetup:
 
 
 def _in_parent(namespace: str, form: str) -> str:
-    """The path of a call about a namespace, which its parent answers. `form` takes the namespace's name."""
+    """Build the API path, in its parent, of a request about `namespace`. `template` takes its name."""
     parent, slash, name = namespace.rstrip("/").rpartition("/")
     return quote(f"/v1/{parent}{slash}sys/namespaces/{form.format(name)}")
 
 
 @contextmanager
 def _as_failure(doing: str) -> Iterator[None]:
-    """Turn errors of the server into those of the port. Errors of the backup's store stay as they are."""
+    """Convert server errors to drill errors. Errors of the backup's store pass through unchanged."""
     try:
         yield
     except (RestoreRefusedError, KeysRefusedError) as error:

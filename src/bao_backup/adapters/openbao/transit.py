@@ -21,7 +21,7 @@ from bao_backup.core.snapshot.seal_blob import SealBlob
 
 
 class TransitSealKey:
-    """The port `SealKey`, by a transit server. Its token needs `update` on `MOUNT/decrypt/KEY`."""
+    """The port `SealKey`, backed by a transit server. Its token needs `update` on `MOUNT/decrypt/KEY`."""
 
     def __init__(self, key: TransitKey, token: str, ca_file: str = "") -> None:
         self._key = key
@@ -33,15 +33,20 @@ class TransitSealKey:
         self._context = trust(ca_file)
 
     def decrypt(self, blobs: Sequence[SealBlob]) -> bytes | None:
-        """https://openbao.org/api-docs/secret/transit/#decrypt-data ."""
+        """Return the plaintext of the first blob that the key decrypts, or None.
+
+        https://openbao.org/api-docs/secret/transit/#decrypt-data
+        """
         for blob in blobs:
             ciphertext = blob.ciphertext.decode("ascii", "replace")
-            reply = self._ask(ciphertext) if ciphertext.startswith("vault:v") else None
-            if reply is not None and reply.status == 200:
-                return self._read(reply)
-            if reply is not None and reply.status != 400:  # 400: the key exists, but is not the right one
+            if not ciphertext.startswith("vault:v"):
+                continue
+            response = self._ask(ciphertext)
+            if response.status == 200:
+                return self._read(response)
+            if response.status != 400:  # 400: the key exists, but is not the right one
                 raise KeyServiceError(
-                    self._doing, f"the server returned {reply.describe((self._token, ciphertext))}"
+                    self._doing, f"the server returned {response.describe((self._token, ciphertext))}"
                 )
         return None
 

@@ -1,8 +1,6 @@
-"""The methods of logging in to a server: one record for each.
+"""The methods of logging in to a server, their properties, and those of the resulting token.
 
-Code that depends on a method reads its record. `adapters/openbao/login.py` has the requests.
-
-Facts about the token of a login, as the server reports them.
+Code that depends on a method reads its `facts`. The login requests are in `adapters/openbao/login.py`.
 """
 
 from __future__ import annotations
@@ -12,15 +10,15 @@ from typing import NamedTuple
 
 from bao_backup.core.values import Value
 
-#: A configured token that may not look itself up, and the remedy.
+#: The warning for a configured token that may not look itself up, and its remedy.
 END_UNKNOWN = "the token is not allowed to look up its own expiry, so it would expire without a warning"
 ALLOW_LOOKUP = 'add to the token\'s policy: path "auth/token/lookup-self" { capabilities = ["read"] }'
 
 
 class Proof(Enum):
-    """What a run proves its identity with."""
+    """The kind of credential with which a run authenticates."""
 
-    #: Credentials that somebody stored: a Secret on Kubernetes, else files.
+    #: Stored credentials: a Secret on Kubernetes, and files elsewhere.
     SECRET = auto()
     #: A token of the pod's ServiceAccount.
     POD_TOKEN = auto()
@@ -29,15 +27,15 @@ class Proof(Enum):
 
 
 class MethodFacts(NamedTuple):
-    """One method."""
+    """The properties of one auth method."""
 
     proof: Proof
-    #: Fields of `spec.backup.auth` that the method needs, and others that it takes.
+    #: The required and the optional fields of `spec.backup.auth`.
     needs: tuple[str, ...] = ()
     takes: tuple[str, ...] = ()
-    #: What to do about a refused login. None: only the general advice.
+    #: The hint for a denied login. None: use the general hint.
     hint: str | None = None
-    #: Whether the server refuses an identity with the status of an internal error.
+    #: Whether the server denies a login with status 500.
     refuses_with_500: bool = False
 
 
@@ -57,12 +55,12 @@ class AuthMethod(StrEnum):
 
     @property
     def facts(self) -> MethodFacts:
-        """The record of this method."""
+        """The properties of this method."""
         return _FACTS[self]
 
     @property
     def usual_mount(self) -> str:
-        """Where servers usually have this method. Empty for a token, which needs no mount."""
+        """The method's default mount path. Empty for a token, which needs no mount."""
         return {AuthMethod.TOKEN: "", AuthMethod.JWT: "jwt-operator"}.get(self, self.value)
 
 
@@ -110,19 +108,19 @@ _FACTS = {
 
 
 def methods_by(proof: Proof) -> tuple[AuthMethod, ...]:
-    """The methods with this proof."""
+    """Return the methods that use this kind of credential."""
     return tuple(method for method in AuthMethod if method.facts.proof is proof)
 
 
 def methods_with(field: str) -> tuple[AuthMethod, ...]:
-    """The methods that need or take this field of `spec.backup.auth`."""
+    """Return the methods for which this field of `spec.backup.auth` is required or optional."""
     return tuple(method for method in AuthMethod if field in method.facts.needs + method.facts.takes)
 
 
 class LoginFacts(Value, frozen=True, kw_only=True):
-    """Facts about the token of a login."""
+    """What the server reports about the login token."""
 
-    #: False: the server does not know the token. None: unknown, since the token may not ask.
+    #: Whether the server recognises the token. None if the token may not look itself up.
     known: bool | None = None
     #: The remaining uses of the token. None: unlimited or unknown.
     uses_left: int | None = None

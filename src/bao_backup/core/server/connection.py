@@ -1,7 +1,4 @@
-"""The addresses of servers.
-
-How long to wait when a rate limit refuses a request.
-"""
+"""Rules for connecting to servers: address parsing, plain HTTP, and backoff after a rate limit."""
 
 from __future__ import annotations
 
@@ -23,7 +20,7 @@ IN_CLEAR = (
 _DEFAULT_PORTS = {"http": 80, "https": 443}
 #: The path of an address, if a proxy publishes the server below one.
 PATH_PREFIX = r"(/[-A-Za-z0-9._~%+:=/]*)?"
-#: The variable in which `browse` names its server again, so that scripts and our commands can recognise it.
+#: The variable in which `browse` repeats its server's address, so that scripts and commands recognise it.
 BROWSING = "BAO_BACKUP_BROWSING"
 _UNIX = "unix://"
 _EXPECTED = "expected a URL like https://host:8200 or unix:///run/openbao.sock"
@@ -33,15 +30,16 @@ PRIVATE_KEY = "tls.key"
 #: How long the path of a Unix socket may be on Linux, in bytes.
 _SOCKET_PATH_LIMIT = 107
 
-#: The time that one request may wait in all, in seconds. It outlasts a quota with an interval of a minute.
+#: The maximum total backoff of one request, in seconds. It outlasts a quota with a one-minute interval.
 LONGEST_WAIT = 90.0
-#: The same after a refusal that may also mean that a proxy has no server.
+#: The shorter limit after a rejection that may also mean that a proxy has no backend.
 BRIEF_WAIT = 4.0
-_SHORTEST_PAUSE, _LONGEST_PAUSE = 0.5, 15.0
+_SHORTEST_PAUSE = 0.5
+_LONGEST_PAUSE = 15.0
 
 
 class Endpoint(Value, frozen=True, kw_only=True):
-    """An address in its parts."""
+    """A parsed server address."""
 
     address: str
     host: str
@@ -59,12 +57,12 @@ class Endpoint(Value, frozen=True, kw_only=True):
 
     @property
     def place(self) -> tuple[str, int, str]:
-        """The same text for all spellings of an address."""
+        """The (host, port, socket or path prefix), which is equal for all spellings of an address."""
         return self.host, self.port, self.socket or self.prefix
 
 
 def usable_endpoints(addresses: Iterable[str], *, allow_insecure: bool) -> tuple[Endpoint, ...]:
-    """The addresses in their parts, each once.
+    """Parse the addresses, dropping duplicates.
 
     Raises ConfigurationError for an invalid address, and for plain HTTP that is not allowed.
     """
@@ -80,13 +78,19 @@ def usable_endpoints(addresses: Iterable[str], *, allow_insecure: bool) -> tuple
 
 
 def warnings_about(addresses: Iterable[str], *, allow_insecure: bool) -> tuple[str, ...]:
-    """Warn of servers that are asked over plain HTTP. What is not allowed is an error, not a warning."""
+    """Return a warning if plain HTTP is allowed, and exposes the token at one of the addresses.
+
+    Without `allow_insecure` there is no warning, since `parse_endpoints` raises an error.
+    """
     exposed = allow_insecure and any(is_exposed(address) for address in addresses)
     return (IN_CLEAR,) if exposed else ()
 
 
 def plain_http_hint(endpoints: Iterable[Endpoint]) -> str:
-    """How to reach these servers without TLS. It gives all of `connection`: a `service` is always https."""
+    """Return a hint on how to reach these servers without TLS.
+
+    It replaces all of `spec.connection`, because a `service` always uses https.
+    """
     addresses = [f"http://{endpoint.authority}{endpoint.prefix}" for endpoint in endpoints]
     exposed = any(is_exposed(address) for address in addresses)
     connection = f"{{addresses: {json.dumps(addresses)}{', allowInsecure: true' if exposed else ''}}}"
@@ -108,7 +112,8 @@ def parse_address(address: str) -> Endpoint:
         return _parse_socket(doing, address)
     try:
         parts = urlsplit(address)
-        host, port = parts.hostname, parts.port
+        host = parts.hostname
+        port = parts.port
     except ValueError as error:
         raise ConfigurationError(doing, _EXPECTED) from error
     if parts.scheme not in _DEFAULT_PORTS or not host:
@@ -143,12 +148,12 @@ def _parse_socket(doing: str, address: str) -> Endpoint:
 
 
 def pause_after_refusal(waited: float, retry_after: float, longest: float = LONGEST_WAIT) -> float | None:
-    """Seconds until the next attempt. None: give up.
+    """Return the seconds to wait before retrying a rate-limited request, or None to stop retrying.
 
     Args:
-        waited: the sum of the earlier pauses of this request.
-        retry_after: what the server asks for; 0 if it names no time.
-        longest: the limit of that sum.
+        waited: the sum of this request's earlier delays.
+        retry_after: the delay that the server requests, or 0 if it names none.
+        max_wait: the limit for the sum of all delays.
     """
-    pause = retry_after or min(max(waited, _SHORTEST_PAUSE), _LONGEST_PAUSE)
-    return pause if waited + pause <= longest else None
+    delay = retry_after or min(max(waited, _SHORTEST_PAUSE), _LONGEST_PAUSE)
+    return delay if waited + delay <= longest else None

@@ -1,7 +1,7 @@
 """Decides from a snapshot's `meta.json` whether it holds the leader's data.
 
-An OpenBao standby answers a snapshot request with its own data, and so does a node that was removed from
-Raft. Behind a load balancer nothing but the data shows which node answered
+An OpenBao standby responds to a snapshot request with its own data, and so does a node that was removed from
+Raft. Behind a load balancer, only the data shows which node responded
 (docs/decisions/0029-load-balancers.md).
 """
 
@@ -13,7 +13,7 @@ from bao_backup.core.values import Value
 
 
 class LeaderPosition(Value, frozen=True, kw_only=True):
-    """The leader's place in the Raft log, from its own answer to `sys/leader`."""
+    """The leader's position in the Raft log, from its own response to `sys/leader`."""
 
     applied: int
     #: The newest entry of its log. No node of the cluster has applied a later one.
@@ -22,20 +22,20 @@ class LeaderPosition(Value, frozen=True, kw_only=True):
     raft_address: str = ""
 
     def is_missing_from(self, members: Iterable[str]) -> bool:
-        """Whether a Raft configuration lacks this leader. A changed `cluster_addr` also causes that."""
+        """Whether the leader is absent from the Raft `members`. A changed `cluster_addr` also causes that."""
         return bool(self.raft_address) and self.raft_address not in members
 
 
 class LeaderCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
     """Whether a snapshot was shown to hold the leader's data."""
 
-    #: The Raft index that the leader had applied just before the snapshot. None if it could not be learned.
+    #: The Raft index that the leader had applied just before the snapshot. None if it could not be read.
     index: int | None = None
-    #: Why it could not be learned.
+    #: Why the index could not be read.
     problem: str = ""
 
     def describe(self) -> str:
-        """The result, for people."""
+        """Format the result for display."""
         return (
             f"not checked: {self.problem}"
             if self.index is None
@@ -56,7 +56,7 @@ class LeaderCheck(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 def why_not_leaders(index: int, before: LeaderPosition, ask_again: Callable[[], LeaderPosition]) -> str:
-    """Why a snapshot with this Raft index does not hold the leader's data. Empty if it does.
+    """Return why a snapshot at Raft `index` cannot hold the leader's data, or "" if it does.
 
     The cluster's id is encrypted in a snapshot. But the index of this cluster's snapshot lies between the
     leader's positions before and after the request, and that of another cluster only does so by chance.

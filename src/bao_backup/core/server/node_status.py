@@ -1,4 +1,4 @@
-"""What a node says about itself without a login, whether it is initialised or not."""
+"""The status that a node reports without a login, whether it is initialised or not."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ class NodeStatus(Value, frozen=True, kw_only=True):
     address: str
     ip: str = ""
     state: NodeState
-    #: The state as text for people.
+    #: The state as text for display.
     description: str = ""
-    #: None if no server has said it.
+    #: None if no server has reported it.
     initialized: bool | None = None
-    #: Whether something listens there that cannot be asked with these TLS settings.
+    #: Whether something listens there, but cannot be queried with these TLS settings.
     tls_mismatch: bool = False
-    #: Whether the cause of that is its certificate, which does not verify.
+    #: Whether that is because its certificate fails verification.
     untrusted: bool = False
     version: str = ""
     #: "OpenBao" or "Vault". Empty if it is unknown.

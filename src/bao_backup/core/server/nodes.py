@@ -1,7 +1,4 @@
-"""The nodes of a cluster with their present states, and the leader among them.
-
-What the answers of the nodes suggest when none of them leads.
-"""
+"""The nodes of a cluster, their states and their leader, and the likely cause when none of them leads."""
 
 from __future__ import annotations
 
@@ -23,7 +20,7 @@ _AUTO_UNSEAL = "with auto-unseal, the server's log says why it stays sealed"
 UNSEAL = f"unseal it with bao operator unseal; {_AUTO_UNSEAL}"
 UNSEAL_NODES = f"unseal the sealed nodes with bao operator unseal; {_AUTO_UNSEAL}"
 INITIALIZE = "check the address; new servers need bao operator init, or a restore with --init"
-#: The hints for a wait that only a person can end.
+#: The hints for states that only the user can resolve.
 REQUIRED_ACTIONS = frozenset({UNSEAL, UNSEAL_NODES, INITIALIZE})
 
 
@@ -50,7 +47,7 @@ class NodeState(StrEnum):
     STANDBY = "standby"
     SEALED = "sealed"
     NOT_INITIALISED = "not initialised"
-    #: Another answer, which `Node.description` explains.
+    #: Any other response, which `Node.description` explains.
     OTHER = "other"
     UNREACHABLE = "unreachable"
 
@@ -58,11 +55,11 @@ class NodeState(StrEnum):
 class Node(Value, frozen=True, kw_only=True):
     """One node of a cluster, with its present state."""
 
-    #: One of the configured addresses, and the IP address that was asked.
+    #: One of the configured addresses, and the IP address that was queried.
     address: str
     ip: str = ""
     state: NodeState
-    #: The state as text for people.
+    #: The state as text for display.
     description: str = ""
     #: The active node; None for the others.
     leader: Leader | None = None
@@ -79,28 +76,32 @@ class Standby(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     #: Its Raft node id, or else its address.
     name: str
-    #: Of its API, and the IP address that was asked. Empty if they are unknown.
+    #: Its API address, and the IP address that was queried. Empty if they are unknown.
     address: str = ""
     ip: str = ""
     raft_address: str = ""
     voter: bool = True
-    #: False if it did not answer as a standby, or the leader does not hear from it.
+    #: False if it did not respond as a standby, or the leader has no contact with it.
     available: bool = True
 
     def describe(self) -> str:
-        """Its name, with its address."""
-        where = self.address or self.raft_address
-        facts = [*([where] if where not in ("", self.name) else []), *([] if self.voter else ["non-voter"])]
-        return f"{self.name} ({', '.join(facts)})" if facts else self.name
+        """Format the node's name, with its address and whether it is a non-voter."""
+        address = self.address or self.raft_address
+        details = []
+        if address not in ("", self.name):
+            details.append(address)
+        if not self.voter:
+            details.append("non-voter")
+        return f"{self.name} ({', '.join(details)})" if details else self.name
 
 
 class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The standbys that need a restart after a restore, in an order that keeps the quorum."""
 
     nodes: tuple[Standby, ...]
-    #: How many further ones were left out to save space. None: the login may not learn the members.
+    #: How many further standbys were omitted to save space. None if the token may not list the members.
     more: int | None = 0
-    #: The keys that unseal a node after its restart, for people. Empty: it unseals itself.
+    #: A description of the keys that unseal a node after its restart. Empty: it unseals itself.
     unseal_with: str = ""
     #: The Kubernetes namespace of the servers. Empty if they are not known to run there.
     namespace: str = ""
@@ -111,26 +112,30 @@ class StaleStandbys(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def names(self) -> str:
-        """All of them, for people."""
-        rest = " and any other" if self.more is None else f" and {self.more} more" if self.more else ""
-        return ", ".join(node.describe() for node in self.nodes) + rest
+        """The standbys as a comma-separated list, with a note if there are or may be more."""
+        names = ", ".join(node.describe() for node in self.nodes)
+        if self.more is None:
+            names += " and any other"
+        elif self.more:
+            names += f" and {self.more} more"
+        return names
 
 
 class OwnAnswer(NamedTuple):
-    """One node's answer to a read that it may not forward. 307: only the leader serves it."""
+    """One node's response to a read with forwarding disabled. Status 307: only the leader serves it."""
 
     status: int
-    #: The `data` of a successful answer, or all of it if it has none.
+    #: The `data` field of a successful response, or the whole body if it has no such field.
     data: Mapping[str, object]
 
 
 def are_uninitialized(states: Iterable[NodeState]) -> bool:
-    """Whether some nodes answer, and none of them is initialised."""
+    """Whether at least one node is reachable, and all reachable nodes are uninitialised."""
     return set(states) - {NodeState.UNREACHABLE} == {NodeState.NOT_INITIALISED}
 
 
 def required_action(states: Sequence[NodeState]) -> str | None:
-    """What a person must do before these nodes can elect a leader. None if waiting may be enough."""
+    """Return what the user must do before a leader can be elected, or None if waiting may suffice."""
     if are_uninitialized(states):
         return INITIALIZE
     if NodeState.SEALED not in states or 2 * states.count(NodeState.STANDBY) > len(states):
@@ -139,23 +144,28 @@ def required_action(states: Sequence[NodeState]) -> str | None:
 
 
 def suggest_cause(named: Sequence[str], asked: int) -> str | None:
-    """The hint for one round of answers. None if no node is unsealed.
+    """Suggest why there is no leader, from one round of responses. Returns None if no node is unsealed.
 
     Args:
-        named: the leader that each standby names; empty for none. It may be one that died long ago.
-        asked: the number of nodes that were asked.
+        reported_leaders: the leader that each standby reports, or "". It may have died long ago.
+        node_count: the number of nodes that were queried.
     """
     if not named:
         return None
     if 2 * len(named) <= asked:
         return LOST_QUORUM
     if len(named) < asked and named[0] and len(set(named)) == 1:
-        return f"the standbys name {named[0]} as their leader: check that server and the network path to it"
+        leader = named[0]
+        return f"the standbys name {leader} as their leader: check that server and the network path to it"
     return UNDECIDED
 
 
 def decide_cause(hint: str, first_index: int, index: int) -> str:
-    """The hint after some seconds. Each won election adds to the Raft log, and only a quorum can."""
+    """Replace UNKNOWN_CAUSE_HINT by a definite hint, using two Raft indexes read some seconds apart.
+
+    Each won election appends to the Raft log, which requires a quorum. So a growing index means that a server
+    cannot finish starting, and a constant one that the quorum is lost.
+    """
     if hint != UNDECIDED or not first_index or not index:
         return hint
     return CANNOT_START if index > first_index else LOST_QUORUM

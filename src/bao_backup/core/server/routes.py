@@ -1,4 +1,4 @@
-"""How an address leads to the nodes of a cluster: to one node, or through a load balancer."""
+"""How an address routes to the nodes of a cluster: directly to one, or through a load balancer."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from bao_backup.core.values import Value
 
 
 class Balancing(StrEnum):
-    """When an address chooses among several nodes."""
+    """How often a load balancer at an address picks a node."""
 
-    #: Only one node answered.
+    #: Only one node responded.
     NONE = "none"
     #: A connection stays with its node, as with TCP passthrough.
     PER_CONNECTION = "connection"
@@ -21,23 +21,23 @@ class Balancing(StrEnum):
 
 
 class Route(Value, frozen=True, kw_only=True):
-    """What repeated requests have shown about one address."""
+    """How one address is routed, as observed from repeated requests."""
 
     balancing: Balancing = Balancing.NONE
     #: The name that an HTTP proxy gives itself in the responses. Empty without one.
     proxy: str = ""
-    #: The address that the leader advertises (`api_addr`), if it is another one. Empty if that is unknown.
+    #: The address that the leader advertises (`api_addr`), if it differs from this one. Empty if unknown.
     leader_address: str = ""
     #: Whether the leader advertises this very address.
     advertised: bool = False
 
     @property
     def direct(self) -> bool:
-        """Whether nothing has shown a load balancer or a proxy."""
+        """Whether neither a load balancer nor a proxy was detected."""
         return self.balancing is Balancing.NONE and not self.proxy
 
     def describe(self) -> str:
-        """What the address is, for people."""
+        """Say whether the address is a load balancer, a proxy or one node."""
         if self.balancing is not Balancing.NONE:
             return f"a load balancer that picks a node for each {self.balancing}"
         if self.proxy:
@@ -46,7 +46,7 @@ class Route(Value, frozen=True, kw_only=True):
 
 
 class StandbyReads(Enum):
-    """When a standby answers a read from its own data, and does not forward it to the leader."""
+    """When a standby serves a read from its own data instead of forwarding it to the leader."""
 
     NEVER = auto()
     #: If it is a performance standby.
@@ -57,13 +57,13 @@ class StandbyReads(Enum):
 
 
 def standby_reads(leader: Leader) -> StandbyReads:
-    """What the standbys of this product and version do. An unknown server gets the worst case."""
+    """Return when standbys of this product and version serve reads. Unknown servers get the worst case."""
     if leader.product == VAULT:
         return StandbyReads.SOME
-    numbers = re.match(r"v?(\d{1,9})\.(\d{1,9})", leader.version)
-    if leader.product != OPENBAO or numbers is None:
+    match = re.match(r"v?(\d{1,9})\.(\d{1,9})", leader.version)
+    if leader.product != OPENBAO or match is None:
         return StandbyReads.ALWAYS
-    release = int(numbers[1]), int(numbers[2])
+    release = int(match[1]), int(match[2])
     if release < (2, 5):
         return StandbyReads.NEVER
     return StandbyReads.ALWAYS if release < (2, 7) else StandbyReads.UNLESS_BEHIND

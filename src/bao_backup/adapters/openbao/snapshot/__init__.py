@@ -1,4 +1,4 @@
-"""Reads snapshots from a server. Start at `checked`, which drops those that lack the leader's data.
+"""Reads snapshots from a server. Start with `freshness`, which drops those without the leader's data.
 
-Nothing is kept here but the first chunk, until its `meta.json` is checked.
+Nothing is buffered here except the first chunk, until its `meta.json` is checked.
 """

@@ -36,19 +36,19 @@ class ChunkedBody:
         """
         view = memoryview(received)
         parts = []
-        left = self._left
+        remaining = self._left
         while start < end and not self.ended:
-            if left:
-                stop = min(start + left, end)
+            if remaining:
+                stop = min(start + remaining, end)
                 parts.append(view[start:stop])
-                left -= stop - start
+                remaining -= stop - start
                 start = stop
-                if not left and (found := _BETWEEN.match(received, start, end)):
-                    start = found.end()
-                    left = self._begin(int(found[1], 16))
+                if not remaining and (boundary := _BETWEEN.match(received, start, end)):
+                    start = boundary.end()
+                    remaining = self._begin(int(boundary[1], 16))
             else:
-                start, left = self._read_line(received, start, end)
-        self._left = left
+                start, remaining = self._read_line(received, start, end)
+        self._left = remaining
         return parts
 
     def _read_line(self, received: bytearray, start: int, end: int) -> tuple[int, int]:

@@ -1,4 +1,4 @@
-"""Reads a snapshot that holds the leader's data, whichever node a load balancer gives the request to."""
+"""Reads a snapshot that holds the leader's data, whichever node a load balancer routes the request to."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ from bao_backup.core.snapshot.reader import read_beginning
 
 
 class LeaderSnapshot:
-    """The stream of a snapshot. Its first chunk is only given out after `meta.json` has passed the check.
+    """A snapshot stream that yields its first chunk only after `meta.json` has passed the freshness check.
 
-    A snapshot that fails it is dropped, and another one is requested.
+    A snapshot that fails the check is dropped, and another one is requested.
 
     Args:
-        connect: gives a new connection to the address.
-        route: finds out what the address is. It raises if several clusters answer there.
-        token: of the login.
+        connect: creates a new connection to the address.
+        route: detects how the address is routed. Raises if several clusters respond there.
+        token: the login token.
     """
 
     def __init__(self, connect: Connect, route: Callable[[], Route], token: str) -> None:
@@ -49,7 +49,10 @@ class LeaderSnapshot:
         self.dropped = 0
 
     def begin(self, *, checked: bool) -> None:
-        """Ask for the leader's position if `checked`, and request the snapshot. Raises as `Bao.snapshot`."""
+        """Read the leader's Raft position if `checked` is set, and request the snapshot.
+
+        Raises the errors of `Bao.snapshot`.
+        """
         if checked:
             try:
                 self._learn_position()
@@ -58,50 +61,59 @@ class LeaderSnapshot:
         self._request()
 
     def __iter__(self) -> Iterator[bytes]:
-        """Fresh chunks of at most 1 MiB. Raises as `HttpSnapshot` and `Bao.snapshot`, and WrongNodeError."""
+        """Yield newly allocated chunks of at most 1 MiB.
+
+        Raises WrongNodeError, and the errors of `HttpSnapshot` and `Bao.snapshot`.
+        """
         while self._stream is not None:
             with closing(iter(self._stream)) as chunks:
                 if self._before is None:
                     yield from chunks
                     return
-                first, meta = read_beginning(chunks)
+                first_chunks, meta = read_beginning(chunks)
                 # Without `meta.json` it is no snapshot, and the caller's reader says why.
-                why = self._judge(meta, self._before) if meta is not None else ""
-                if not why:
-                    yield from first
+                problem = self._judge(meta, self._before) if meta is not None else ""
+                if not problem:
+                    yield from first_chunks
                     yield from chunks
                     return
             self.dropped += 1
             self._maybe_balanced = True
             if self.dropped >= NODES_BEHIND_AN_ADDRESS:
                 self._refuse_several_clusters()
-                said = f"a load balancer sent {self.dropped} requests in a row to nodes other than the leader"
-                raise WrongNodeError(self._doing, f"{said}; last snapshot: {why}")
+                raise WrongNodeError(
+                    self._doing,
+                    f"a load balancer sent {self.dropped} requests in a row to nodes other than the leader;"
+                    f" last snapshot: {problem}",
+                )
             self._request()
 
     def close(self) -> None:
-        """End the request or the stream, from any thread."""
+        """Abort the request or the stream, from any thread."""
         self._closed = True
         self._connection.shut_down()
         if self._stream is not None:
             self._stream.close()
 
     def _learn_position(self) -> None:
-        reply = self._ask_leader()
-        self._before = _position_in(reply)
+        response = self._ask_leader()
+        self._before = _position_in(response)
         if self._before is not None:
             self.leader_check = LeaderCheck(index=self._before.applied)
         else:
-            said = "no index" if reply.status == 200 else str(reply.status)
-            self.leader_check = LeaderCheck(problem=f"sys/leader returned {said}")
+            detail = "no index" if response.status == 200 else str(response.status)
+            self.leader_check = LeaderCheck(problem=f"sys/leader returned {detail}")
 
     def _learn_position_or_give_up(self, failure: LeaderLostError) -> None:
-        """Ask again after a failure. A proxy may block `sys/leader` with 5xx, or by closing the connection.
+        """Retry `sys/leader` once after `failure`, and skip the freshness check if it fails the same way.
 
-        An election looks the same. So the check is only left out where the leader alone answers.
+        A proxy may block `sys/leader` with 5xx, or by closing the connection. An election looks the same, so
+        the check is skipped only at an address where no node but the leader responds.
         """
-        waits = isinstance(failure, ServerThrottledError) or isinstance(failure.__cause__, TimeoutError)
-        if waits or self._route().balancing is not Balancing.NONE:
+        is_transient = isinstance(failure, ServerThrottledError) or isinstance(
+            failure.__cause__, TimeoutError
+        )
+        if is_transient or self._route().balancing is not Balancing.NONE:
             raise failure
         try:
             self._learn_position()
@@ -123,35 +135,43 @@ class LeaderSnapshot:
             raise SnapshotCutOffError(self._doing, "bao-backup closed the connection")
 
     def _refuse_several_clusters(self) -> None:
-        """Name the cause if another cluster behind the balancer has refused the token or sent its data."""
+        """Raise ServerAddressError if a suspected load balancer serves several clusters.
+
+        That would be the real cause of a rejected token, or of a snapshot with other data.
+        """
         if self._maybe_balanced:
             with suppress(LeaderLostError):  # the caller has the better error
                 self._route()
 
     def _judge(self, meta: SnapshotMeta, before: LeaderPosition) -> str:
-        why = why_not_leaders(meta.index, before, self._ask_again)
-        if not why and (
-            self._maybe_balanced or before.is_missing_from(each.address for each in meta.servers)
-        ):
-            self._route()  # else the position may be that of another cluster's leader
-        return why
+        """Return why the snapshot does not hold the leader's data, or "" if it does."""
+        if problem := why_not_leaders(meta.index, before, self._ask_again):
+            return problem
+        if self._maybe_balanced or before.is_missing_from(server.address for server in meta.servers):
+            # Raises if several clusters respond here: `before` could then be another leader's position.
+            self._route()
+        return ""
 
     def _ask_again(self) -> LeaderPosition:
-        reply = self._ask_leader()
-        if (position := _position_in(reply)) is None:
-            raise LeaderLostError(self._doing, f"sys/leader now returned {reply.describe()}")
+        response = self._ask_leader()
+        if (position := _position_in(response)) is None:
+            raise LeaderLostError(self._doing, f"sys/leader now returned {response.describe()}")
         return position
 
     def _ask_leader(self) -> Reply:
-        reply, others = ask_leader(self._doing, self._connect)
-        self._maybe_balanced = self._maybe_balanced or others or bool(reply.proxy)
-        return reply
+        response, saw_standby = ask_leader(self._doing, self._connect)
+        self._maybe_balanced = self._maybe_balanced or saw_standby or bool(response.proxy)
+        return response
 
 
 def _position_in(reply: Reply) -> LeaderPosition | None:
-    """https://openbao.org/api-docs/system/leader/ ; its "committed" index is the last one of the log."""
+    """Parse the leader's Raft position from a `sys/leader` response, or return None if it has none.
+
+    The "committed" index is the last one in the log. See https://openbao.org/api-docs/system/leader/
+    """
     body = reply.decode() if reply.status == 200 else {}
-    applied, last = body.get("raft_applied_index"), body.get("raft_committed_index")
+    applied = body.get("raft_applied_index")
+    last = body.get("raft_committed_index")
     if not isinstance(applied, int) or applied <= 0:
         return None
     return LeaderPosition(

@@ -48,7 +48,7 @@ class HttpSnapshot:
         self._reading = False
 
     def __iter__(self) -> Generator[bytes, None, None]:
-        """Fresh chunks of at most 1 MiB.
+        """Yield newly allocated chunks of at most 1 MiB.
 
         Raises SnapshotStalledError, SnapshotCutOffError, and SnapshotError for an empty body.
         """
@@ -69,7 +69,7 @@ class HttpSnapshot:
             raise SnapshotError(self._doing, "the server sent an empty response")
 
     def close(self) -> None:
-        """Close the connection. A blocked read in another thread ends at once."""
+        """Close the connection. A blocked read in another thread returns immediately."""
         with self._lock:
             self._closed = True
             if self._reading:
@@ -88,12 +88,13 @@ class HttpSnapshot:
             raise self._cut_off("the connection ended")
 
     def _read_chunked(self, buffer: bytearray) -> Iterator[bytes]:
-        """Fill a buffer, and then find the chunks in it."""
+        """Read a body in chunked transfer coding: fill the buffer, then extract the payload from it."""
         body = ChunkedBody()
         view = memoryview(buffer)
         receive: _Receive = self._receive_buffered
         parts: list[memoryview] = []
-        filled = seen = 0
+        filled = 0
+        parsed = 0
         while not body.ended:
             count = self._receive(receive, view[filled:])
             if not count:
@@ -103,20 +104,22 @@ class HttpSnapshot:
             full = _CHUNK - filled < _RECORD
             # The body ends with an empty line. Without it, more data may follow.
             if full or filled < len(_END) or buffer.endswith(_END, 0, filled):
-                parts += self._parse(body, buffer, seen, filled)
-                seen = filled
+                parts += self._parse(body, buffer, parsed, filled)
+                parsed = filled
             if full or body.ended:
                 if chunk := b"".join(parts):
                     yield chunk
-                parts, filled, seen = [], 0, 0
+                parts = []
+                filled = 0
+                parsed = 0
 
     def _receive_buffered(self, room: memoryview) -> int:
         if self._response.isclosed():
             return 0  # closed before the first read
         # Take all that http.client has read ahead, 128 KiB since Python 3.14. The socket has only the rest.
-        early = self._response.fp.read1(len(room))
-        room[: len(early)] = early
-        return len(early)
+        read_ahead = self._response.fp.read1(len(room))
+        room[: len(read_ahead)] = read_ahead
+        return len(read_ahead)
 
     def _parse(self, body: ChunkedBody, buffer: bytearray, start: int, end: int) -> list[memoryview]:
         try:
@@ -177,13 +180,18 @@ def begin(connection: ServerConnection, token: str, stall_seconds: float) -> Htt
                 # From here on the stream owns the socket, and closes it only when no read is under way.
                 connection.sock = None
                 return HttpSnapshot(doing, stream_socket, response, stall_seconds)
-            reply = _read_refusal(response)
+            error_response = _read_refusal(response)
         except BaseException:
             connection.close()
             raise
         connection.close()
-        if not retries.wanted_after(reply):
-            raise _error(doing, reply, token, balanced=reply.status == 307 and connection.is_balanced())
+        if not retries.wanted_after(error_response):
+            raise _error(
+                doing,
+                error_response,
+                token,
+                balanced=error_response.status == 307 and connection.is_balanced(),
+            )
 
 
 def _ask(
@@ -204,12 +212,12 @@ def _ask(
 
 
 def _check_type(doing: str, response: http.client.HTTPResponse) -> None:
-    kind = response.headers.get_content_type()
-    if kind != "application/gzip":
+    content_type = response.headers.get_content_type()
+    if content_type != "application/gzip":
         response.close()
         raise SnapshotError(
             doing,
-            f"the server sent {kind}, not a snapshot",
+            f"the server sent {content_type}, not a snapshot",
             hint="check for a proxy between bao-backup and the server",
         )
 
@@ -223,12 +231,12 @@ def _read_refusal(response: http.client.HTTPResponse) -> Reply:
 
 
 def _error(doing: str, reply: Reply, token: str, *, balanced: bool) -> BaoBackupError:
-    """The error for a response that is not a snapshot."""
+    """Build the error for a response that is not a snapshot."""
     why = f"the server returned {reply.describe((token,))}"
     if balanced:
         return WrongNodeError(doing, f"a load balancer sent every request to a standby: {why}")
-    if refusal := read_refusal(doing, reply, (token,)):
-        return refusal
+    if error := read_refusal(doing, reply, (token,)):
+        return error
     if reply.status == 403:
         hint = f"{SnapshotDeniedError.default_hint}, and the token must belong to the root namespace"
         return SnapshotDeniedError(doing, why, hint=hint)
