@@ -1,4 +1,4 @@
-"""The ports of the manager: where documents, status and runs live."""
+"""The manager's ports for reading documents, saving status and starting runs."""
 
 from __future__ import annotations
 
@@ -27,20 +27,20 @@ if TYPE_CHECKING:  # executors load this package, but must not load the manager'
 class Runtime(Protocol):
     """Stores documents and status, and starts runs: the Kubernetes API, or the local machine.
 
-    A cluster is named by its `uid`. Every method may be repeated: if its effect exists already, this is not
-    an error.
+    A cluster is identified by its `uid`. Every method is idempotent: it is not an error if its effect already
+    exists.
     """
 
     async def observe(self, uid: str) -> tuple[Observed, str]:
-        """The cluster as it is now, and the version that `save` compares with."""
+        """Return the cluster's current state, and the version to pass to `save`."""
         ...
 
     async def probe_health(self, uid: str) -> Health:
-        """Probe the server; only where `Observed.can_probe_health`."""
+        """Probe the server. Only called if `Observed.can_probe_health` is true."""
         ...
 
     async def save(self, uid: str, version: str, status: BackupStatus, lock: OperationLock | None) -> bool:
-        """Write both in one step. Returns False, and writes nothing, if the version is outdated."""
+        """Write status and lock atomically. Return False, and write nothing, if `version` is stale."""
         ...
 
     async def start(self, uid: str, run: StartRun) -> None:
@@ -48,17 +48,17 @@ class Runtime(Protocol):
         ...
 
     async def start_task(self, uid: str, run: StartTask) -> None:
-        """Start the check, unless one with this name exists.
+        """Start the task's run (such as a check), unless one with this name exists.
 
-        It has the identity of a backup, but no lock. A check that can never start is observed as ended, with
-        the reason.
+        It runs with the identity of a backup, but takes no lock. A run that can never start is observed as
+        finished, with the reason.
         """
         ...
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
-        """Move a run or check whose end is in the status to the history.
+        """Move a finished run or task to the history, once its result is in the status.
 
-        A held run of a restore is deleted.
+        A held (suspended) restore run is deleted instead.
         """
         ...
 
@@ -67,20 +67,20 @@ class Runtime(Protocol):
         ...
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:
-        """Record an event of the cluster."""
+        """Record an event for the cluster."""
         ...
 
 
 class RestoreRuntime(Protocol):
-    """Stores documents and status of restores, and starts their runs. Belongs to a `Runtime`.
+    """Stores the documents and status of restores, and starts their runs. Paired with a `Runtime`.
 
-    A restore is named by its document's `uid`. Every method may be repeated, as a `Runtime`'s. A run belongs
-    to the restore's cluster. It continues if the document is deleted: the cluster's `Runtime` shows it in
-    `Observed.restore_runs`, and deletes it in the end.
+    A restore is identified by its document's `uid`. Every method is idempotent. A run belongs to the
+    restore's cluster, and continues if the document is deleted: the cluster's `Runtime` lists it in
+    `Observed.restore_runs`, and eventually deletes it.
     """
 
     async def observe(self, uid: str) -> tuple[ObservedRestore, RestoreVersions]:
-        """The present state of the restore and its cluster, with the versions that writes compare with.
+        """Return the current state of the restore and its cluster, and the versions for later writes.
 
         If a started run ended without a result, the outcome is unknown: its exit code is that of
         `RestoreUnknownError` (9).
@@ -88,38 +88,38 @@ class RestoreRuntime(Protocol):
         ...
 
     async def save(self, uid: str, versions: RestoreVersions, status: RestoreStatus) -> bool:
-        """Write the restore's status. Returns False, and writes nothing, if the version is outdated."""
+        """Write the restore's status. Return False, and write nothing, if the version is stale."""
         ...
 
     async def save_lock(self, uid: str, versions: RestoreVersions, lock: OperationLock | None) -> bool:
-        """Write the lock of its cluster. Returns False, and writes nothing, if the version is outdated."""
+        """Write the cluster's lock. Return False, and write nothing, if the version is stale."""
         ...
 
     async def start(self, uid: str, run: StartRestore) -> None:
         """Create the run, suspended, unless one with this name exists, finished or not.
 
-        A run that can never start (no login, no source, refused) is observed as ended, with the reason.
+        A run that can never start (no login, no source, denied) is observed as finished, with the reason.
         """
         ...
 
     async def release(self, uid: str, run: ReleaseRun) -> None:
-        """Start the suspended run with this uid. Otherwise do nothing.
+        """Resume the suspended run that has `run.uid`. Do nothing if there is none.
 
         A released run is never suspended or started again, even if somebody stops it.
         """
         ...
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
-        """Move a run whose end is in the status to the history. Its name stays taken."""
+        """Move a run to the history, once its result is in the status. Its name cannot be reused."""
         ...
 
     async def discard(self, uid: str, run: DiscardRun) -> None:
-        """Delete the run with this name if it is suspended, or finished and of another document.
+        """Delete the named run if it is suspended, or if it is finished and belongs to another document.
 
-        A run that has been released stays.
+        A run that has been released is kept.
         """
         ...
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:
-        """Record an event of the restore."""
+        """Record an event for the restore."""
         ...

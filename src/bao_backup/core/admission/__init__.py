@@ -1,5 +1,5 @@
-"""The limits on what documents may ask for on Kubernetes. The installer of the manager sets them.
+"""Admission rules: the limits that the manager's installer sets on documents in Kubernetes.
 
-Never looks at a cluster, and never changes a document. Start with `allowlist`; `violations` applies it.
-The chart's admission policies say the same in CEL, at the time when a document is applied.
+Never queries a cluster, and never modifies a stored document. Start with `allowlist`; `violations` applies
+it. The chart's admission policies enforce the same rules in CEL when a document is applied.
 """

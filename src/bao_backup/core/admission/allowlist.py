@@ -1,11 +1,9 @@
-"""The installer's allowlist: what documents may name beyond their own backups.
+"""The installer's allowlist of the images, Secrets, hosts and other resources that documents may use.
 
-A pattern is a text in which `*` stands for any characters. Nothing else in it is special.
+In a pattern, `*` matches any characters; nothing else is special.
 
-Decides which hosts a run may connect to: those outside the Kubernetes cluster, and allowed ones.
-
-A host is judged by its name. A name outside may still resolve to an address inside: only the network can
-prevent that.
+Runs may connect to hosts outside the Kubernetes cluster, and to allowed ones. Hosts are classified by name
+only. An external name may still resolve to an internal address, which only the network can prevent.
 """
 
 from __future__ import annotations
@@ -28,22 +26,26 @@ from bao_backup.core.values import Value
 
 #: The chart renders patterns into expressions: no quotes, no backslashes, nothing special but `*`.
 Pattern = Annotated[str, Meta(min_length=1, max_length=253, pattern=r"^[A-Za-z0-9._:/@*-]+$")]
-#: Secrets that hold the keys of a whole cluster, in the existing operator's names. Never allowed.
+#: The OpenBao operator's names for Secrets that hold the keys to a whole cluster. Never allowed.
 KEYS_OF_CLUSTERS = ("*-root-token", "*-unseal-key", "*-tls-*")
-#: Environment variables: proxies, and the identities of the clouds.
+#: The environment variables allowed by default, mainly for proxies and cloud identities.
 _VARIABLES = tuple(
     sorted(
         [
-            *("*_PROXY", "*_proxy", "BAO_BACKUP_VERBOSE", "SSL_CERT_FILE", "TZ"),
+            "*_PROXY",
+            "*_proxy",
+            "BAO_BACKUP_VERBOSE",
+            "SSL_CERT_FILE",
+            "TZ",
             *(pattern for provider in Provider for pattern in provider.facts.variables),
         ]
     )
 )
 
-#: Resolvers read a host with such a last part as an IPv4 address: "10.0.0.1", "127.1", "0x7f000001".
+#: Resolvers treat a host whose last label is numeric as an IPv4 address: "10.0.0.1", "127.1", "0x7f000001".
 _NUMBER = re.compile(r"0x[0-9a-f]*|[0-9]+")
 _PLAIN_ADDRESS = re.compile(r"[0-9]{1,3}(?:\.[0-9]{1,3}){3}")
-#: Parts of the names of Services and Pods, whatever the cluster's domain.
+#: Labels in the DNS names of Services and Pods, whatever the cluster's domain.
 _OF_CLUSTERS = {"svc", "pod"}
 _METADATA = "metadata.google.internal"
 #: Metadata services that are not link-local: Amazon's, Azure's, Alibaba's.
@@ -53,11 +55,11 @@ _METADATA_ADDRESSES = {"fd00:ec2::254", "fd00:ec2::23", "168.63.129.16", "100.10
 class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The values that documents may use. The defaults are enough for backups to a public endpoint."""
 
-    #: Images of runs, beside the manager's own.
+    #: Images of runs, in addition to the manager's own.
     images: tuple[Pattern, ...] = ()
     #: ServiceAccounts that `jobTemplate` may name.
     service_accounts: tuple[Pattern, ...] = ()
-    #: Kinds of volumes, as fields of a pod's volume.
+    #: Volume types, named like the fields of a pod's volume.
     volumes: tuple[Pattern, ...] = (
         "configMap",
         "downwardAPI",
@@ -68,21 +70,21 @@ class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
     )
     variables: tuple[Pattern, ...] = _VARIABLES
     priority_classes: tuple[Pattern, ...] = ()
-    #: Audiences of tokens, beside the manager's default one.
+    #: Token audiences, in addition to the manager's default one.
     audiences: tuple[Pattern, ...] = ()
-    #: The API server's own audiences, which the manager finds out. Never allowed, whatever `audiences` says.
+    #: The API server's own audiences, which the manager discovers. Never allowed, whatever `audiences` says.
     api_audiences: tuple[str, ...] = ()
     #: Hosts inside the cluster, and IP addresses, that runs may call.
     endpoints: tuple[Pattern, ...] = ()
-    #: Hosts that a `target` may ask over plain HTTP without `allowInsecure`, which other CRDs drop.
+    #: Hosts that a `target` may reach over plain HTTP without `allowInsecure`, which other CRDs prune.
     plain_http: tuple[Pattern, ...] = ()
-    #: Secrets that no document may name, beside `KEYS_OF_CLUSTERS`.
+    #: Secrets that no document may reference, in addition to `CLUSTER_KEY_SECRETS`.
     refused_secrets: tuple[Pattern, ...] = ()
     #: Whether `spec.network.egressRules` opens the NetworkPolicy of runs.
     egress_rules: bool = False
 
     def including(self, *, image: str, audience: str, api_audiences: tuple[str, ...] = ()) -> Allowlist:
-        """The list with the manager's own image and audience, which documents may name, too."""
+        """Return a copy that also allows the manager's own image and audience, and has `api_audiences`."""
         return replace(
             self,
             images=(*self.images, image),
@@ -91,16 +93,16 @@ class Allowlist(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
         )
 
     def allows_audience(self, audience: str) -> bool:
-        """Whether a pod may have a token for this audience."""
+        """Return whether a pod may have a token for this audience."""
         return matches(audience, self.audiences) and audience not in self.api_audiences
 
     def allows_secret(self, name: str) -> bool:
-        """Whether a document may name this Secret."""
+        """Return whether a document may reference this Secret."""
         return not matches(name, (*KEYS_OF_CLUSTERS, *self.refused_secrets))
 
 
 def parse_allowlist(text: str) -> Allowlist:
-    """Read an allowlist from JSON; fields that are absent have their defaults.
+    """Parse an allowlist from JSON. Missing fields get their defaults.
 
     Raises:
         ConfigurationError: it is not JSON, or a field is unknown or wrong.
@@ -113,47 +115,54 @@ def parse_allowlist(text: str) -> Allowlist:
 
 
 def matches(text: str, patterns: Iterable[str]) -> bool:
-    """Whether the whole text matches one of the patterns."""
+    """Return whether the whole text matches one of the patterns."""
     return _compiled(tuple(patterns)).fullmatch(text) is not None
 
 
 @cache
 def _compiled(patterns: tuple[str, ...]) -> re.Pattern[str]:
-    each = (".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns)
-    return re.compile("|".join(each) if patterns else "(?!)", re.DOTALL)
+    """Compile wildcard patterns into one regular expression, which never matches if there are none."""
+    alternatives = (".*".join(map(re.escape, pattern.split("*"))) for pattern in patterns)
+    return re.compile("|".join(alternatives) if patterns else "(?!)", re.DOTALL)
 
 
 def allows_store(url: str, allowlist: Allowlist) -> bool:
-    """Whether a run may send backups, or ask for an identity, there. An empty URL is the provider's own.
+    """Return whether a run may send backups to this URL, or request credentials from it.
 
-    Names of one or two parts count as inside: pods look up "minio" and "minio.storage" as Services first.
-    So do addresses, since nothing tells one inside from one outside.
+    An empty URL means the provider's default. Hosts inside the cluster must be on the allowlist. Names with
+    one or two labels count as inside, because pods first resolve "minio" and "minio.storage" as Services. So
+    do IP addresses, because internal and external ones cannot be distinguished.
     """
-    name = _host(url)
-    if not url or matches(name, allowlist.endpoints):
+    host = _host(url)
+    if not url or matches(host, allowlist.endpoints):
         return True
-    parts = name.split(".")
-    return not (_is_address(name) or len(parts) <= 2 or _is_special(name) or _OF_CLUSTERS & set(parts))
+    labels = host.split(".")
+    return not (_is_address(host) or len(labels) <= 2 or _is_special(host) or _OF_CLUSTERS & set(labels))
 
 
 def allows_server(url: str, allowlist: Allowlist, namespace: str) -> bool:
-    """Whether a run may log in there: not at the node or its metadata service, nor in another namespace."""
-    name = _host(url)
-    if matches(name, allowlist.endpoints):
+    """Return whether a run may log in to the server at this URL.
+
+    The node, its metadata service, and `.svc` or `.pod` names in other namespaces must be on the allowlist.
+    """
+    host = _host(url)
+    if matches(host, allowlist.endpoints):
         return True
-    if _is_special(name) or (_is_address(name) and not _is_routed(name)):
+    if _is_special(host) or (_is_address(host) and not _is_routed(host)):
         return False
-    parts = name.split(".")
-    place = next((number for number, part in enumerate(parts) if number and part in _OF_CLUSTERS), 0)
-    return place == 0 or parts[place - 1] == namespace
+    labels = host.split(".")
+    for index, label in enumerate(labels):
+        if index > 0 and label in _OF_CLUSTERS:
+            return labels[index - 1] == namespace
+    return True
 
 
 def with_plain_http(spec: Any, part: str, hosts: Sequence[str]) -> Any:
-    """A decoded `spec`, with `allowInsecure` in the target of this part if its host is one of these.
+    """Return the raw `spec` with `allowInsecure` set in the section's target if its host matches `hosts`.
 
-    The spec may be invalid. A target that has the field keeps its own value.
+    The spec may be invalid. An explicit `allowInsecure` is not overridden.
     """
-    with suppress(LookupError, TypeError, AttributeError, ValueError):  # the document's reader reports it
+    with suppress(LookupError, TypeError, AttributeError, ValueError):  # document validation reports it
         target = spec[part]["target"]
         if matches(_host(target["endpoint"]), hosts):
             return spec | {part: spec[part] | {"target": {"allowInsecure": True} | target}}
@@ -166,7 +175,7 @@ def _host(url: str) -> str:
 
 
 def _is_special(name: str) -> bool:
-    """Whether it is this machine, or a cloud's metadata service."""
+    """Return whether the host name refers to this machine or to a cloud's metadata service."""
     return name in {"localhost", _METADATA} or name.endswith(".localhost")
 
 
@@ -175,14 +184,14 @@ def _is_address(name: str) -> bool:
 
 
 def _is_routed(address: str) -> bool:
-    """Whether an address, in its usual form, may be another machine's."""
+    """Return whether an IP address is in standard notation and may belong to another machine."""
     if ":" not in address and _PLAIN_ADDRESS.fullmatch(address) is None:
         return False
     try:
-        found = ip_address(address.partition("%")[0])
+        parsed = ip_address(address.partition("%")[0])
     except ValueError:
         return False
-    mapped = getattr(found, "ipv4_mapped", None) or found
-    if str(mapped) in _METADATA_ADDRESSES:
+    ip = getattr(parsed, "ipv4_mapped", None) or parsed
+    if str(ip) in _METADATA_ADDRESSES:
         return False
-    return not (mapped.is_loopback or mapped.is_link_local or mapped.is_unspecified or mapped.is_multicast)
+    return not (ip.is_loopback or ip.is_link_local or ip.is_unspecified or ip.is_multicast)

@@ -16,12 +16,12 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.server.auth_methods import Proof
 
-#: Field below a part, and what is expected there.
+#: Pairs of a relative field path and a message about what is expected there.
 Violations = Iterator[tuple[str, str]]
 
-#: A file in a Secret that holds no secret.
+#: The key of a Secret's CA certificate, which is not confidential.
 PUBLIC_KEY = "ca.crt"
-#: Folders of the image with programs, libraries and their settings. Who mounts files there runs other code.
+#: The image's folders with programs, libraries and their settings. A mount there could inject code.
 PROGRAM_FOLDERS = (
     "/bin",
     "/dev",
@@ -36,54 +36,57 @@ PROGRAM_FOLDERS = (
 )
 #: The only folder among them where files may be mounted.
 CERTIFICATES = "/etc/ssl/certs"
-#: Variables that begin so name the endpoint of a store, as `target.endpoint` does.
+#: Variables with this prefix set a store's endpoint, as `target.endpoint` does.
 ENDPOINT_VARIABLES = "AWS_ENDPOINT_URL"
 _SECRET = "expected another Secret: this one may hold the keys to an entire cluster"  # noqa: S105 - a message
 
 
 def cluster_violations(document: OpenBaoCluster, allowlist: Allowlist) -> tuple[Problem, ...]:
-    """Each field with which the cluster's document asks for more than the installer allows."""
-    backup, connection = document.spec.backup, document.spec.connection
-    found = [*_check_connection(connection, document.metadata.namespace, allowlist)] if connection else []
+    """Return a problem for each field of a cluster's document that the allowlist does not permit."""
+    backup = document.spec.backup
+    connection = document.spec.connection
+    violations: list[tuple[str, str]] = []
+    if connection:
+        violations += _check_connection(connection, document.metadata.namespace, allowlist)
     oidc = document.spec.self_init.oidc
     if oidc.audience and not allowlist.allows_audience(oidc.audience):
-        found.append(("selfInit.oidc.audience", _expected("an audience", "audiences")))
+        violations.append(("selfInit.oidc.audience", _expected("an audience", "audiences")))
     if backup is not None:
-        found += _below("backup", _check_run(backup, allowlist))
-        found += _below("backup.target", _check_target(backup.target, allowlist))
+        violations += _below("backup", _check_run(backup, allowlist))
+        violations += _below("backup.target", _check_target(backup.target, allowlist))
         if backup.copy is not None:
-            found += _below("backup.copy.target", _check_target(backup.copy.target, allowlist))
-        for number, each in enumerate(backup.secondary_targets):
-            field = f"backup.secondaryTargets[{number}]"
-            found += _below(f"{field}.target", _check_target(each.target, allowlist))
-            if each.prune and not allowlist.allows_secret(each.prune.credentials_secret_ref.name):
-                found.append((f"{field}.prune.credentialsSecretRef.name", _SECRET))
+            violations += _below("backup.copy.target", _check_target(backup.copy.target, allowlist))
+        for index, secondary in enumerate(backup.secondary_targets):
+            field = f"backup.secondaryTargets[{index}]"
+            violations += _below(f"{field}.target", _check_target(secondary.target, allowlist))
+            if secondary.prune and not allowlist.allows_secret(secondary.prune.credentials_secret_ref.name):
+                violations.append((f"{field}.prune.credentialsSecretRef.name", _SECRET))
         unseal = backup.restore_test.unseal if backup.restore_test else None
         server = backup.drills.server if backup.drills else None
         if server is not None and server.image and not matches(server.image, allowlist.images):
-            found.append(("backup.restoreTest.server.image", _expected("an image", "images")))
-        named = {
+            violations.append(("backup.restoreTest.server.image", _expected("an image", "images")))
+        secret_refs = {
             "restoreTest.unseal.secretRef": unseal.secret_ref if unseal else None,
             "restoreTest.identitySecretRef": backup.drills.identity_secret_ref if backup.drills else None,
             "signing.secretRef": backup.signing.secret_ref if backup.signing else None,
             "prune.credentialsSecretRef": backup.prune.credentials_secret_ref if backup.prune else None,
         }
-        found += [
+        violations += [
             (f"backup.{field}.name", _SECRET)
-            for field, secret in named.items()
+            for field, secret in secret_refs.items()
             if secret is not None and not allowlist.allows_secret(secret.name)
         ]
-    return tuple(Problem(f"spec.{path}", expected) for path, expected in found)
+    return tuple(Problem(f"spec.{path}", expected) for path, expected in violations)
 
 
 def restore_violations(restore: OpenBaoRestore, allowlist: Allowlist) -> tuple[Problem, ...]:
-    """Each field with which the restore's document asks for more than the installer allows."""
-    found = [*_check_run(restore.spec, allowlist)]
+    """Return a problem for each field of a restore's document that the allowlist does not permit."""
+    violations = [*_check_run(restore.spec, allowlist)]
     if not allowlist.allows_secret(restore.spec.identity_secret):
-        found.append(("identitySecretRef.name", _SECRET))
+        violations.append(("identitySecretRef.name", _SECRET))
     if restore.spec.source.target is not None:
-        found += _below("source.target", _check_target(restore.spec.source.target, allowlist))
-    return tuple(Problem(f"spec.{path}", expected) for path, expected in found)
+        violations += _below("source.target", _check_target(restore.spec.source.target, allowlist))
+    return tuple(Problem(f"spec.{path}", expected) for path, expected in violations)
 
 
 def _below(path: str, found: Violations) -> Violations:
@@ -95,7 +98,7 @@ def _expected(what: str, field: str) -> str:
 
 
 def _check_run(spec: BackupSpec | RestoreSpec, allowlist: Allowlist) -> Violations:
-    """The fields that backups and restores have in common: image, login and template."""
+    """Check the fields that backups and restores have in common: image, login and Job template."""
     if spec.image and not matches(spec.image, allowlist.images):
         yield "image", _expected("an image", "images")
     if not allowlist.allows_secret(spec.token_secret):
@@ -109,9 +112,9 @@ def _check_run(spec: BackupSpec | RestoreSpec, allowlist: Allowlist) -> Violatio
 def _check_auth(auth: Auth, allowlist: Allowlist) -> Violations:
     if not allowlist.allows_secret(auth.secret):
         yield "secretRef.name", _SECRET
-    # A cloud's login has no token of Kubernetes: there, the audience is a header or the name of the server.
-    token = auth.method.facts.proof is not Proof.CLOUD
-    if token and auth.audience and not allowlist.allows_audience(auth.audience):
+    # A cloud login uses no Kubernetes token: its audience is a header or the name of the server.
+    uses_token = auth.method.facts.proof is not Proof.CLOUD
+    if uses_token and auth.audience and not allowlist.allows_audience(auth.audience):
         yield "audience", _expected("an audience", "audiences")
 
 
@@ -130,9 +133,9 @@ def _check_target(target: Target, allowlist: Allowlist) -> Violations:
 
 def _check_connection(connection: ConnectionSpec, namespace: str, allowlist: Allowlist) -> Violations:
     expected = _expected("a server in this namespace or outside the cluster, or one", "endpoints")
-    for number, address in enumerate(connection.addresses):
+    for index, address in enumerate(connection.addresses):
         if not allows_server(address, allowlist, namespace):
-            yield f"connection.addresses[{number}]", expected
+            yield f"connection.addresses[{index}]", expected
     service = connection.service
     if service is not None and service.namespace not in {"", namespace}:
         url = f"https://{service.name}.{service.namespace}.svc"
@@ -147,41 +150,42 @@ def _check_connection(connection: ConnectionSpec, namespace: str, allowlist: All
 
 
 def _check_template(template: JobTemplate, allowlist: Allowlist) -> Violations:
-    account, priority = template.service_account_name, template.priority_class_name
+    account = template.service_account_name
+    priority = template.priority_class_name
     if account and not matches(account, allowlist.service_accounts):
         yield "serviceAccountName", _expected("a ServiceAccount", "serviceAccounts")
     if priority and not matches(priority, allowlist.priority_classes):
         yield "priorityClassName", _expected("a priority class", "priorityClasses")
-    for number, variable in enumerate(template.env):
+    for index, variable in enumerate(template.env):
         if not matches(str(variable.get("name")), allowlist.variables):
-            yield f"env[{number}].name", _expected("a variable", "variables")
+            yield f"env[{index}].name", _expected("a variable", "variables")
         source = _object(_object(variable.get("valueFrom")).get("secretKeyRef"))
         if not allowlist.allows_secret(str(source.get("name", ""))):
-            yield f"env[{number}].valueFrom.secretKeyRef.name", _SECRET
+            yield f"env[{index}].valueFrom.secretKeyRef.name", _SECRET
         if not _is_good_endpoint(variable, allowlist):
-            yield f"env[{number}].value", _expected("a host outside the cluster, or one", "endpoints")
-    for number, volume in enumerate(template.volumes):
-        yield from _below(f"volumes[{number}]", _check_volume(volume, allowlist))
-    for number, mount in enumerate(template.volume_mounts):
+            yield f"env[{index}].value", _expected("a host outside the cluster, or one", "endpoints")
+    for index, volume in enumerate(template.volumes):
+        yield from _below(f"volumes[{index}]", _check_volume(volume, allowlist))
+    for index, mount in enumerate(template.volume_mounts):
         if _hides_program(str(mount.get("mountPath"))):
             yield (
-                f"volumeMounts[{number}].mountPath",
+                f"volumeMounts[{index}].mountPath",
                 "expected a path that does not hide programs, such as /backups",
             )
 
 
 def _is_good_endpoint(variable: Mapping[str, Any], allowlist: Allowlist) -> bool:
-    """Whether the variable names no endpoint, or one that `target.endpoint` may name, too."""
+    """Return whether the variable sets no endpoint, or one that is also allowed for `target.endpoint`."""
     if not str(variable.get("name")).startswith(ENDPOINT_VARIABLES):
         return True
     url = str(variable.get("value", ""))
-    # Kubernetes puts other variables in the place of $(NAME).
-    unknown = "valueFrom" in variable or "$(" in url
-    return allows_store("https://unknown" if unknown else url, allowlist)
+    # Kubernetes expands $(NAME) to the value of another variable.
+    is_indirect = "valueFrom" in variable or "$(" in url
+    return allows_store("https://unknown" if is_indirect else url, allowlist)
 
 
 def _hides_program(path: str) -> bool:
-    """Whether a volume at this path could replace a part of the program, or of the system below it."""
+    """Return whether a volume mounted at this path could shadow program or system files."""
     if ".." in path.split("/"):
         return True
     if is_within(path, CERTIFICATES):
@@ -196,8 +200,8 @@ def _check_volume(volume: Mapping[str, Any], allowlist: Allowlist) -> Violations
     if not allowlist.allows_secret(str(_object(volume.get("secret")).get("secretName", ""))):
         yield "secret.secretName", _SECRET
     sources = _object(volume.get("projected")).get("sources")
-    for number, source in enumerate(sources if isinstance(sources, list | tuple) else ()):
-        path = f"projected.sources[{number}]"
+    for index, source in enumerate(sources if isinstance(sources, list | tuple) else ()):
+        path = f"projected.sources[{index}]"
         if not allowlist.allows_secret(str(_object(_object(source).get("secret")).get("name", ""))):
             yield f"{path}.secret.name", _SECRET
         if "serviceAccountToken" in _object(source):
@@ -208,5 +212,5 @@ def _check_volume(volume: Mapping[str, Any], allowlist: Allowlist) -> Violations
 
 
 def _object(value: object) -> Mapping[str, Any]:
-    """The value where it is an object; the API server refuses anything else by itself."""
+    """Return the value if it is a mapping, else an empty one. The API server rejects other types."""
     return value if isinstance(value, Mapping) else {}

@@ -1,5 +1,5 @@
-"""The manager's decisions: from what is observed and the time, to the next status and actions.
+"""The manager's pure reconcile logic: maps observed state and time to a new status and actions.
 
-Nothing in here reads a clock or carries out an action: it returns both as data. Start with
-`backup/decide`, then `restore/decide`.
+Nothing here reads a clock or executes an action; both are passed as data. Start with `backup/decide`, then
+`restore/decide`.
 """

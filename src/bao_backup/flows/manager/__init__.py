@@ -1,4 +1,4 @@
-"""The manager's loop, and one round of it for a cluster or a restore.
+"""The manager's control loop, and the reconcile functions for a cluster and for a restore.
 
-Never decides: `core.reconcile` does. Start with `loop`, then `reconcile`.
+Makes no decisions; `core.reconcile` does. Start with `loop`, then `reconcile`.
 """

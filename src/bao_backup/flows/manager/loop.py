@@ -12,27 +12,27 @@ from bao_backup.core.errors.base import BaoBackupError, InternalError
 from bao_backup.core.schedule.wakeups import WakeupQueue
 from bao_backup.ports import Clock
 
-#: Each cluster is reconciled at least this often, also when nothing seems to change.
+#: Each cluster is reconciled at least this often, even if nothing seems to change.
 LONGEST_REST = timedelta(minutes=5)
-#: The shortest time to the next reconciliation that a decision can ask for.
+#: The shortest requeue delay that a decision can request.
 SHORTEST_REST = timedelta(milliseconds=50)
-#: The pause after an error, doubled each time up to the limit.
+#: The backoff after an error, doubled each time up to the maximum.
 FIRST_PAUSE = timedelta(seconds=1)
 LONGEST_PAUSE = timedelta(minutes=1)
-#: A clock that goes back by more than this was set.
+#: If the clock goes back by more than this, it is assumed to have been reset.
 SET_BACK = timedelta(seconds=1)
 
 
 class Manager:
-    """Reconciles all clusters that it follows. The error or the slow server of one delays no other.
+    """A work queue that reconciles all tracked clusters. One's error or slow server delays no other.
 
     Args:
-        reconcile: does what is due for a uid, and returns when to call it again (None: when it changes).
-        clock: the time.
-        report: called with each error and its uid.
-        at_once: how many are reconciled at the same time; each uid only once at a time.
-        longest_nap: the loop wakes at least this often, in seconds, to show that it is alive and to notice
-            a clock that was set.
+        reconcile: reconciles a uid, and returns when to requeue it (None: only when it changes).
+        clock: the source of time.
+        on_error: called with the uid and the error of each failed reconcile.
+        workers: the number of concurrent reconciles. A uid is handled by one worker at a time.
+        max_sleep: the loop wakes at least this often, in seconds, to show that it is alive and to detect
+            a clock reset.
     """
 
     def __init__(
@@ -52,48 +52,48 @@ class Manager:
         self._known: set[str] = set()
         self._pauses: dict[str, timedelta] = {}
         self._at_once = at_once
-        #: The uids that are due, and all that are due or being reconciled.
         self._due: asyncio.Queue[str] = asyncio.Queue()
+        #: The uids that are queued or being reconciled.
         self._busy: set[str] = set()
-        #: The uids that changed while they were reconciled.
+        #: The uids that changed while in flight, and need another reconcile.
         self._again: set[str] = set()
         self._changed = asyncio.Event()
         self._newest = clock.now()
-        #: When the loop last woke (monotonic), and how often it did.
+        #: The monotonic time of the loop's last iteration.
         self.alive_at = clock.monotonic()
         self.rounds = 0
 
     def follow(self, uids: Iterable[str]) -> None:
-        """Follow these uids and no others."""
-        current = set(uids)
-        for uid in self._known - current:
+        """Track exactly these uids, adding and removing as needed."""
+        desired = set(uids)
+        for uid in self._known - desired:
             self.drop(uid)
-        for uid in current - self._known:
+        for uid in desired - self._known:
             self.add(uid)
 
     def add(self, uid: str) -> None:
-        """Follow this uid, and reconcile it soon."""
+        """Track this uid, and queue it for a reconcile."""
         self._known.add(uid)
         self.nudge((uid,))
 
     def drop(self, uid: str) -> None:
-        """Stop following this uid."""
+        """Stop tracking this uid."""
         self._known.discard(uid)
         self._wakeups.set(uid, None)
         self._pauses.pop(uid, None)
 
     def nudge(self, uids: Iterable[str]) -> None:
-        """Reconcile these uids soon, if they are followed: they changed."""
+        """Queue these uids for an immediate reconcile. Untracked uids are ignored."""
         for uid in uids:
             if uid in self._known:
                 self._wakeups.bring_forward(uid, self._clock.now())
                 self._changed.set()
 
     async def caught_up(self, step: float) -> None:
-        """Wait until nothing is due, or no reconciliation ended for `step` seconds."""
-        before = -1
-        while not self.rounds or (self._busy and len(self._busy) != before):
-            before = len(self._busy)
+        """Wait until the queue is empty, or has made no progress for `poll_interval` seconds."""
+        previous_count = -1
+        while not self.rounds or (self._busy and len(self._busy) != previous_count):
+            previous_count = len(self._busy)
             await asyncio.sleep(step)
 
     async def run(self, stop: asyncio.Event) -> None:
@@ -110,7 +110,7 @@ class Manager:
                     self._enqueue(uid)
                 await self._sleep()
         finally:
-            # Safe at any point: the next decision repeats the missing actions.
+            # Cancelling is safe at any point: the next decision repeats the missing actions.
             for task in tasks:
                 task.cancel()
             await asyncio.gather(*tasks, return_exceptions=True)
@@ -120,7 +120,7 @@ class Manager:
         self._changed.set()
 
     def _notice_set_clock(self) -> None:
-        """Reconcile everything if the clock was set back: all wake-up times are too late then."""
+        """Requeue everything if the clock was set back, since all requeue times are then too late."""
         now = self._clock.now()
         if now < self._newest - SET_BACK:
             for uid in self._known:
@@ -138,28 +138,29 @@ class Manager:
     async def _work(self) -> None:
         while True:
             await self._take_turn(await self._due.get())
-            # A reconciliation may never wait: thousands in a row would block everything else.
+            # Yield to the event loop: a reconcile may never await, and thousands in a row would starve it.
             await asyncio.sleep(0)
 
     async def _take_turn(self, uid: str) -> None:
-        moment = self._clock.now()
+        """Reconcile a dequeued uid and schedule its next reconcile, immediately if it changed meanwhile."""
+        requeue_at = self._clock.now()
         try:
             if uid in self._known:
-                moment = await self._reconcile_once(uid)
+                requeue_at = await self._reconcile_once(uid)
         finally:
             self._busy.discard(uid)
         if uid in self._again:
             self._again.discard(uid)
-            moment = self._clock.now()
+            requeue_at = self._clock.now()
         if uid in self._known:
-            self._wakeups.bring_forward(uid, moment)
+            self._wakeups.bring_forward(uid, requeue_at)
             self._changed.set()
 
     async def _reconcile_once(self, uid: str) -> datetime:
-        """Reconcile once; returns when the next time is due."""
+        """Reconcile the uid and return when to requeue it, with exponential backoff after an error."""
         now = self._clock.now()
         try:
-            wake = await self._reconcile(uid)
+            requeue_at = await self._reconcile(uid)
         except BaoBackupError as error:
             if uid in self._known:  # otherwise it was deleted meanwhile
                 self._report(uid, error)
@@ -169,25 +170,25 @@ class Manager:
             self._report(uid, wrapped)
         else:
             self._pauses.pop(uid, None)
-            latest = now + _rest_of(uid)
-            return max(min(wake, latest), now + SHORTEST_REST) if wake else latest
-        pause = self._pauses.get(uid, FIRST_PAUSE)
-        self._pauses[uid] = min(pause * 2, LONGEST_PAUSE)
-        return self._clock.now() + pause
+            resync_at = now + _rest_of(uid)
+            return max(min(requeue_at, resync_at), now + SHORTEST_REST) if requeue_at else resync_at
+        backoff = self._pauses.get(uid, FIRST_PAUSE)
+        self._pauses[uid] = min(backoff * 2, LONGEST_PAUSE)
+        return self._clock.now() + backoff
 
     async def _sleep(self) -> None:
         """Wait for the next wake-up, or until something changes."""
-        upcoming = self._wakeups.next()
+        next_wakeup = self._wakeups.next()
         seconds = self._longest_nap
-        if upcoming is not None:
-            seconds = min(max((upcoming - self._clock.now()).total_seconds(), 0.0), seconds)
+        if next_wakeup is not None:
+            seconds = min(max((next_wakeup - self._clock.now()).total_seconds(), 0.0), seconds)
         with suppress(TimeoutError):
             async with asyncio.timeout(seconds):
                 await self._changed.wait()
 
 
 def _rest_of(uid: str) -> timedelta:
-    """The longest pause for this uid, between half of LONGEST_REST and all of it.
+    """Return the uid's resync period, between 50% and 100% of `RESYNC_PERIOD`.
 
     It differs between clusters, so that thousands of them are not reconciled at the same time.
     """

@@ -1,7 +1,7 @@
-"""One round of the manager for one cluster or restore: observe, decide, write, act.
+"""Reconciles one cluster or restore: observe, decide, write the status, execute the actions.
 
-The status is written before any action. If somebody else has changed it meanwhile, there is no action, and
-the next round follows at once.
+The status is written before any action. On a write conflict no action is executed, and the object is requeued
+immediately.
 """
 
 from __future__ import annotations
@@ -33,12 +33,12 @@ A = TypeVar("A")
 
 
 async def reconcile(runtime: Runtime, clock: Clock, uid: str) -> datetime | None:
-    """Do what is due for the cluster `uid`; returns when to reconcile it again (None: when it changes)."""
+    """Reconcile the cluster `uid`. Return when to requeue it, or None to wait for a change."""
     observed, version = await runtime.observe(uid)
     decision = decide(observed, clock.now())
     if any(isinstance(action, ProbeHealth) for action in decision.actions):
         health = await runtime.probe_health(uid)
-        # Probing takes time: other clusters may have reached the limit on runs meanwhile.
+        # Probing takes time: other clusters may have reached the concurrency limit meanwhile.
         observed, version = await runtime.observe(uid)
         observed = replace(observed, health=health)
         decision = decide(observed, clock.now())
@@ -52,41 +52,42 @@ async def reconcile(runtime: Runtime, clock: Clock, uid: str) -> datetime | None
 
 
 async def reconcile_restore(runtime: RestoreRuntime, clock: Clock, uid: str) -> datetime | None:
-    """Do what is due for the restore `uid`; returns when to reconcile it again (None: when it changes).
+    """Reconcile the restore `uid`. Return when to requeue it, or None to wait for a change.
 
-    Its status and the cluster's lock are two objects: the status is written first.
+    Its status and the cluster's lock are in separate objects. The status is written first.
     """
     observed, versions = await runtime.observe(uid)
     decision = decide_restore(observed, clock.now())
     if decision.status != observed.status and not await runtime.save(uid, versions, decision.status):
         return clock.now()
-    act = partial(_act_on_restore, runtime, uid)
-    # Report the events now: the next round would find the status written, and not report them.
-    failure = await _carry_out(decision.events, act)
-    wake, lock = decision.wake, observed.cluster.lock if observed.cluster else None
+    execute = partial(_act_on_restore, runtime, uid)
+    # Record the events now: the next reconcile would find the status written, and not emit them.
+    failure = await _carry_out(decision.events, execute)
+    requeue_at = decision.wake
+    observed_lock = observed.cluster.lock if observed.cluster else None
     actions = decision.actions
-    if decision.lock != lock and not await runtime.save_lock(uid, versions, decision.lock):
-        wake = clock.now()
+    if decision.lock != observed_lock and not await runtime.save_lock(uid, versions, decision.lock):
+        requeue_at = clock.now()
         if decision.lock is not None:
             actions = ()  # no run starts without the lock
-    failure = await _carry_out(actions, act) or failure
+    failure = await _carry_out(actions, execute) or failure
     if failure is not None:
         raise failure
-    return wake
+    return requeue_at
 
 
 async def _carry_out(actions: Iterable[A], act: Callable[[A], Awaitable[None]]) -> BaoBackupError | None:
-    """Carry out all actions, even if one fails. Returns the first failure.
+    """Execute all actions, even if one fails. Return the first error, if any.
 
     A failed event must not prevent a run.
     """
-    failure: BaoBackupError | None = None
+    first_error: BaoBackupError | None = None
     for action in actions:
         try:
             await act(action)
         except BaoBackupError as error:
-            failure = failure or error
-    return failure
+            first_error = first_error or error
+    return first_error
 
 
 async def _act(runtime: Runtime, uid: str, action: Action) -> None:
@@ -102,7 +103,7 @@ async def _act(runtime: Runtime, uid: str, action: Action) -> None:
         case RecordEvent():
             await runtime.record_event(uid, action)
         case ProbeHealth():
-            pass  # done already
+            pass  # already handled by `reconcile`
 
 
 async def _act_on_restore(runtime: RestoreRuntime, uid: str, action: RestoreAction) -> None:

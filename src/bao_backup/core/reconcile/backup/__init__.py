@@ -1,4 +1,5 @@
-"""The manager's decision for a cluster: when to start a backup, and what its end means.
+"""The reconcile logic for a cluster: when to start backups and maintenance, and how to record results.
 
-Never carries out what it decides. Start with `observed`, which holds input and output, then `decide`.
+Never executes the actions it decides on. Start with `observed`, which defines the input and output, then
+`decide`.
 """

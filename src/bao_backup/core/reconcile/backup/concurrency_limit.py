@@ -1,4 +1,4 @@
-"""The manager's limit on runs at once: first come, first served."""
+"""The manager's limit on concurrent runs, with a first-come, first-served queue."""
 
 from __future__ import annotations
 
@@ -7,47 +7,53 @@ from itertools import islice
 from bao_backup.core.documents.status import BackupStatus
 from bao_backup.core.reconcile.backup.preflight import TOO_MANY_RUNS
 
-#: A cluster that is called and starts no run within so many seconds goes to the end of the queue.
+#: A cluster that is woken but starts no run within this time moves to the back of the queue.
 TURN = 10.0
 
 
 class ConcurrencyLimit:
-    """Counts the clusters with a run, and keeps the others in a queue.
+    """Tracks the clusters that have an active run, and queues those that wait for one.
 
-    No cluster overtakes one that waits longer, so a frequent schedule cannot keep others out.
+    No cluster overtakes one that has waited longer, so a frequent schedule cannot starve the others.
 
     Attributes:
-        running: the clusters that count: each from when its attempt is accepted until the attempt is over.
+        running: the clusters that count against the limit, from accepting an attempt until it ends.
     """
 
     def __init__(self, most: int) -> None:
-        """`most` is how many runs may be under way at once; 0: no limit."""
+        """Allow up to `max_runs` concurrent runs; 0 means no limit."""
         self._most = most
         self.running: set[str] = set()
-        #: Who waits, the longest first, and when (monotonic) each was called.
+        #: The waiting clusters, oldest first, with the monotonic time at which each was woken.
         self._queue: dict[str, float | None] = {}
 
     def admits(self, uid: str) -> bool:
-        """Whether this cluster may start a run now. Its own place is free for it only if nobody waits."""
+        """Return whether the cluster may start a run now.
+
+        A cluster that is already running may reuse its capacity only if no queued cluster needs it.
+        """
         if not self._most:
             return True
-        free = max(self._most - len(self.running) + (uid in self.running), 0)
-        return uid in islice(self._queue, free) if uid in self._queue else free > len(self._queue)
+        capacity = max(self._most - len(self.running) + (uid in self.running), 0)
+        if uid in self._queue:
+            return uid in islice(self._queue, capacity)
+        return capacity > len(self._queue)
 
     def update(self, uid: str, status: BackupStatus) -> bool:
-        """Count the cluster as this status says; call it before the status is written.
+        """Track the cluster's new status if the limit allows it. Call this before saving the status.
 
-        Returns False, and changes nothing, where the status has a new attempt and the limit is reached.
+        Returns False, and changes nothing, if the status has a new attempt and the limit is reached.
         """
-        starts = status.attempt is not None and status.attempt.under_way and uid not in self.running
-        if starts and not self.admits(uid):
+        starts_run = status.attempt is not None and status.attempt.under_way and uid not in self.running
+        if starts_run and not self.admits(uid):
             return False
         self.see(uid, status)
         return True
 
     def see(self, uid: str, status: BackupStatus) -> None:
-        """Count the cluster as its stored status says, even beyond the limit."""
-        attempt, waiting = status.attempt, status.waiting
+        """Track the cluster as running, queued or idle according to `status`, even beyond the limit."""
+        attempt = status.attempt
+        waiting = status.waiting
         if attempt is not None and attempt.under_way:
             self.running.add(uid)
         else:
@@ -58,19 +64,19 @@ class ConcurrencyLimit:
             self._queue.pop(uid, None)
 
     def remove(self, uid: str) -> None:
-        """The cluster does not exist any more."""
+        """Stop tracking a deleted cluster."""
         self.running.discard(uid)
         self._queue.pop(uid, None)
 
     def call_next(self, now: float) -> set[str]:
-        """The clusters whose turn has come since the last call; `now` is monotonic."""
-        for uid, called in tuple(self._queue.items()):
-            if called is not None and now - called > TURN:
+        """Return the clusters whose turn has come since the last call. `now` is monotonic time."""
+        for uid, woken_at in tuple(self._queue.items()):
+            if woken_at is not None and now - woken_at > TURN:
                 del self._queue[uid]
                 self._queue[uid] = None
-        called_now = {uid for uid in islice(self._queue, self._free()) if self._queue[uid] is None}
-        self._queue.update(dict.fromkeys(called_now, now))
-        return called_now
+        to_wake = {uid for uid in islice(self._queue, self._free()) if self._queue[uid] is None}
+        self._queue.update(dict.fromkeys(to_wake, now))
+        return to_wake
 
     def _free(self) -> int:
         return max(self._most - len(self.running), 0)

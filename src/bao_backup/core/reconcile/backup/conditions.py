@@ -1,10 +1,13 @@
-"""The conditions about the document: whether it is valid, and whether its connections are protected.
+"""Maintains the status conditions about the document, pending pods and retention holds.
 
-Reports runs whose pods do not start, long before they are given up: the condition `PodsStarted`.
+`DocumentValid`, `StoreVerified` and `ServerVerified` show whether the document is valid and its connections
+are secure.
 
-It is no finding: the cause may pass, as when an autoscaler adds a node. Otherwise the run fails with it.
+`PodsStarted` reports pods that cannot start, long before their runs time out. It is not a finding, because
+the cause may be transient, as when an autoscaler adds a node. If it persists, the run fails with that cause.
 
-The conditions about losses and forks that wait for `accept`. A secondary target may have its own.
+`InventoryDropped` and `ClusterForked` report losses and forks that wait for `accept`. A secondary target may
+have its own.
 """
 
 from __future__ import annotations
@@ -24,155 +27,172 @@ SERVER_VERIFIED = "ServerVerified"
 
 PODS_STARTED = "PodsStarted"
 
-INVENTORY_DROPPED, CLUSTER_FORKED = "InventoryDropped", "ClusterForked"
+INVENTORY_DROPPED = "InventoryDropped"
+CLUSTER_FORKED = "ClusterForked"
 
 
-def report_document(current: Round) -> None:
-    """Set the condition, with one event for each new problem or field without effect.
+def report_document(context: Round) -> None:
+    """Set `DocumentValid`, and record an event when the problems or ignored fields change.
 
     While a changed document is not valid, the last valid version remains in effect.
     """
-    old = current.status.condition(CONDITION)
-    valid, reason, message = _judge(current.observed)
-    if reason == "Valid" and old is None:
+    previous = context.status.condition(CONDITION)
+    is_valid, reason, message = _judge(context.observed)
+    if reason == "Valid" and previous is None:
         return
-    status = "True" if valid else "False"
-    if reason != "Valid" and (old is None or (old.status, old.message) != (status, message)):
-        current.report(reason, message, warning=True)
-    current.set_condition(CONDITION, status, reason, message)
+    status = "True" if is_valid else "False"
+    if reason != "Valid" and (previous is None or (previous.status, previous.message) != (status, message)):
+        context.report(reason, message, warning=True)
+    context.set_condition(CONDITION, status, reason, message)
 
 
-def report_valid_again(current: Round) -> None:
-    """If the document was the reason why backups were not ready, update the condition."""
-    ready, before = current.status.condition("BackupReady"), current.observed.status.condition(CONDITION)
-    if ready is None or ready.reason != "InvalidDocument" or before is None or before.status == "True":
+def report_valid_again(context: Round) -> None:
+    """Reset `BackupReady` to Unknown if it was False because of a document that has been fixed."""
+    ready = context.status.condition("BackupReady")
+    previous_validity = context.observed.status.condition(CONDITION)
+    if (
+        ready is None
+        or ready.reason != "InvalidDocument"
+        or previous_validity is None
+        or previous_validity.status == "True"
+    ):
         return
     message = "the document is valid again; no backup has run since"
-    current.set_condition("BackupReady", "Unknown", "Valid", message)
+    context.set_condition("BackupReady", "Unknown", "Valid", message)
 
 
 def _judge(observed: Observed) -> tuple[bool, str, str]:
-    """Whether the document is valid, with reason and message."""
+    """Return whether the document is valid, and the reason and message for its condition."""
     if observed.problems:
-        kept = "; the last valid version remains in effect" if observed.document is not None else ""
-        return False, "InvalidDocument", describe_problems(observed.problems) + kept
+        last_valid_note = (
+            "; the last valid version remains in effect" if observed.document is not None else ""
+        )
+        return False, "InvalidDocument", describe_problems(observed.problems) + last_valid_note
     ignored = (*observed.document.ignored, *observed.not_allowed) if observed.document is not None else ()
     if observed.document is not None and observed.document.warnings:
-        also = f"; ignored by this manager: {', '.join(ignored)}" if ignored else ""
+        ignored_note = f"; ignored by this manager: {', '.join(ignored)}" if ignored else ""
         return (
             True,
             "ProbableMistake",
-            f"the document is valid, but {describe_problems(observed.document.warnings)}{also}",
+            f"the document is valid, but {describe_problems(observed.document.warnings)}{ignored_note}",
         )
     if ignored:
         return True, "FieldIgnored", f"the document is valid; ignored by this manager: {', '.join(ignored)}"
     return True, "Valid", "the document is valid"
 
 
-def warn_of_connections(current: Round) -> None:
-    """Set the conditions of unprotected connections to False, and remove them where they are protected.
+def warn_of_connections(context: Round) -> None:
+    """Set `StoreVerified` and `ServerVerified` to False for insecure connections, else remove them.
 
-    Nothing changes while no valid document is in force.
+    Does nothing while there is no valid document.
     """
-    document = current.document
+    document = context.document
     if document is None:
         return
-    backup, connection = document.spec.backup, document.spec.connection
-    _show_warnings(current, STORE_VERIFIED, backup.target.warnings if backup is not None else ())
-    _show_warnings(current, SERVER_VERIFIED, connection.warnings if connection is not None else ())
+    backup = document.spec.backup
+    connection = document.spec.connection
+    _show_warnings(context, STORE_VERIFIED, backup.target.warnings if backup is not None else ())
+    _show_warnings(context, SERVER_VERIFIED, connection.warnings if connection is not None else ())
 
 
-def _show_warnings(current: Round, condition: str, warnings: tuple[str, ...]) -> None:
+def _show_warnings(context: Round, condition: str, warnings: tuple[str, ...]) -> None:
     if not warnings:
-        current.remove_condition(condition)
+        context.remove_condition(condition)
         return
     reason = "InsecureSkipVerify" if NOT_VERIFIED in warnings else "AllowInsecure"
     message = "; ".join(warnings)
-    if current.status.condition(condition) is None:
-        current.report(reason, message, warning=True)
-    current.set_condition(condition, "False", reason, message)
+    if context.status.condition(condition) is None:
+        context.report(reason, message, warning=True)
+    context.set_condition(condition, "False", reason, message)
 
 
-def report_pending_pods(current: Round) -> None:
-    """Set the condition while any run of the cluster cannot start, with one event for each new reason."""
-    observed = current.observed
+def report_pending_pods(context: Round) -> None:
+    """Set `PodsStarted` to False while any run cannot start, and record an event for each new reason."""
+    observed = context.observed
     runs = (*observed.runs, *observed.restore_runs, *observed.task_runs)
     causes = [run.cannot_start for run in runs if run.cannot_start is not None]
     if not causes:
-        current.remove_condition(PODS_STARTED)
+        context.remove_condition(PODS_STARTED)
         return
-    before = pending_pods(current.status)
+    previous = pending_pods(context.status)
     message = "; ".join(cause.message for cause in causes)
-    current.set_condition(PODS_STARTED, "False", causes[0].reason, message)
-    if before is None or before.reason != causes[0].reason:
-        current.act(cannot_start_event(Blocked(reason=causes[0].reason, message=message)))
+    context.set_condition(PODS_STARTED, "False", causes[0].reason, message)
+    if previous is None or previous.reason != causes[0].reason:
+        context.act(cannot_start_event(Blocked(reason=causes[0].reason, message=message)))
 
 
 def cannot_start_event(cause: Blocked) -> RecordEvent:
-    """The warning about a pod that does not start."""
+    """Build the warning event for a pod that cannot start."""
     return RecordEvent(reason="PodCannotStart", message=f"{cause.reason}: {cause.message}", warning=True)
 
 
 def pending_pods(status: BackupStatus, run: str = "") -> Condition | None:
-    """The condition, if the pod of this run, or of any, cannot start."""
+    """Return `PodsStarted` if the pod of the named run (by default, of any run) cannot start."""
     condition = status.condition(PODS_STARTED)
-    return condition if condition is not None and (not run or f"start {run}:" in condition.message) else None
+    if condition is None:
+        return None
+    if run and f"start {run}:" not in condition.message:
+        return None
+    return condition
 
 
-def record_holds(current: Round, result: Result, *, by_fallback: bool) -> None:
-    """Record what a backup run found. The conditions are about the primary target: a fallback ends none."""
+def record_holds(context: Round, result: Result, *, by_fallback: bool) -> None:
+    """Set or clear the hold conditions from the result of a backup.
+
+    They describe the primary target, so a backup into a fallback target never clears them.
+    """
     for type_, message in _messages(result).items():
         if message:
-            _set(current, type_, type_, _where(current) + message, result)
+            _set(context, type_, type_, _where(context) + message, result)
         elif not by_fallback:
-            current.remove_condition(type_)
+            context.remove_condition(type_)
 
 
-def record_holds_of_copy(current: Round, target: str, result: Result) -> None:
+def record_holds_of_copy(context: Round, target: str, result: Result) -> None:
     """Record the holds that a copy found in its target, unless the primary target has them, too."""
     for reason, message in _messages(result).items():
         type_ = f"{reason}-{target}"
-        if message and current.status.condition(reason) is None:
-            _set(current, type_, reason, f"in the target {target}, {message}", result)
+        if message and context.status.condition(reason) is None:
+            _set(context, type_, reason, f"in the target {target}, {message}", result)
         elif result.succeeded:
-            current.remove_condition(type_)
+            context.remove_condition(type_)
 
 
-def has_hold(current: Round, target: str) -> bool:
-    """Whether a secondary target has a hold of its own."""
+def has_hold(context: Round, target: str) -> bool:
+    """Return whether a secondary target has a hold condition of its own."""
     return any(
-        current.status.condition(f"{reason}-{target}") for reason in (INVENTORY_DROPPED, CLUSTER_FORKED)
+        context.status.condition(f"{reason}-{target}") for reason in (INVENTORY_DROPPED, CLUSTER_FORKED)
     )
 
 
-def forget_holds(current: Round, target: str) -> None:
-    """Remove the conditions of a target that has left the document."""
+def forget_holds(context: Round, target: str) -> None:
+    """Remove the hold conditions of a target that is no longer in the document."""
     for reason in (INVENTORY_DROPPED, CLUSTER_FORKED):
-        current.remove_condition(f"{reason}-{target}")
+        context.remove_condition(f"{reason}-{target}")
 
 
-def _where(current: Round) -> str:
-    """Names the target that took the last backup, if the cluster has several."""
-    backup, last = (
-        current.document.spec.backup if current.document else None,
-        current.status.last_successful_backup,
-    )
-    return f"in the target {last.target or PRIMARY}, " if backup and backup.secondaries and last else ""
+def _where(context: Round) -> str:
+    """Return a message prefix that names the last backup's target; empty if there is only one target."""
+    backup = context.document.spec.backup if context.document else None
+    last_backup = context.status.last_successful_backup
+    if backup and backup.secondaries and last_backup:
+        return f"in the target {last_backup.target or PRIMARY}, "
+    return ""
 
 
 def _messages(result: Result) -> dict[str, str]:
-    """The message of each condition. Empty if it does not hold."""
+    """Return the message for each hold condition type; empty if the result has no such hold."""
     loss = result.loss_in_words
-    return {
-        INVENTORY_DROPPED: f"{loss}; retention keeps all older backups; {advice_on_loss(loss)}"
-        if loss
-        else "",
-        CLUSTER_FORKED: f"{result.forked}; retention is on hold" if result.forked else "",
-    }
+    messages = {INVENTORY_DROPPED: "", CLUSTER_FORKED: ""}
+    if loss:
+        messages[INVENTORY_DROPPED] = f"{loss}; retention keeps all older backups; {advice_on_loss(loss)}"
+    if result.forked:
+        messages[CLUSTER_FORKED] = f"{result.forked}; retention is on hold"
+    return messages
 
 
-def _set(current: Round, type_: str, reason: str, message: str, result: Result) -> None:
-    known = current.status.condition(type_)
-    current.set_condition(type_, "True", reason, message, since=result.finished)
-    if known is None or known.message != message:
-        current.report(reason, message, warning=True)
+def _set(context: Round, type_: str, reason: str, message: str, result: Result) -> None:
+    previous = context.status.condition(type_)
+    context.set_condition(type_, "True", reason, message, since=result.finished)
+    if previous is None or previous.message != message:
+        context.report(reason, message, warning=True)

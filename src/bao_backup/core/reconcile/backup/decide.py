@@ -1,7 +1,7 @@
-"""The manager's decision about one cluster: from what is observed, and the time, what to do next.
+"""Decides the next status and actions for one cluster, from its observed state and the time.
 
-`decide` is level-triggered: any wake-up may be lost and any action repeated, since each decision is
-made from the whole state. Names are functions of the slot, so a repeated start finds its own run.
+`decide` is level-triggered: any wake-up may be lost and any action repeated, since each decision is made from
+the whole state. Run names are derived from the slot, so starting a run is idempotent.
 """
 
 from __future__ import annotations
@@ -53,229 +53,257 @@ from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_ended import settle_runs
 from bao_backup.core.reconcile.backup.run_status import RETRY_GRACE
 
-#: How soon to try a blocked slot again, when nothing happens before; and how soon to see whether a run
-#: that was started exists.
+#: The delay before retrying a blocked slot, and before checking that a started run exists.
 REQUEUE_AFTER = timedelta(seconds=60)
-#: The server is probed once more so long before a slot is given up, or people are told that it waits.
+#: The server is probed once more this long before a slot expires or users are notified that it waits.
 LAST_PROBE = timedelta(seconds=3)
-#: How soon to see that a request was cleared, so that the same value may be requested again.
+#: The delay before checking that a request was cleared, so that its value may be used again.
 AFTER_CLEARING = timedelta(seconds=1)
-#: How soon to see whether a silent gate has ended.
+#: The delay before checking whether a silent gate has ended.
 AFTER_SILENCE = timedelta(seconds=5)
 
 
 def decide(observed: Observed, now: datetime) -> BackupDecision:
-    """Decide what to write, what to do, and when to look again."""
-    # A lock that a restore left behind must not block this very round.
-    current = Round(replace(observed, lock=lock_in_force(observed)), now)
-    _settle_request(current)
-    current.change(observed_generation=observed.generation)
-    settle_runs(current)
-    report_pending_pods(current)
-    correct_clock(current)
-    _delete_restore_runs(current)
-    report_document(current)
-    warn_of_connections(current)
-    settle_check(current)
-    upkeep = settle_upkeep(current)
-    _delete_ended_tasks(current)
-    document = current.document
+    """Return the status and lock to write, the actions to execute, and the time to requeue."""
+    # A stale lock that a restore left behind must not block this reconcile.
+    context = Round(replace(observed, lock=lock_in_force(observed)), now)
+    _settle_request(context)
+    context.change(observed_generation=observed.generation)
+    settle_runs(context)
+    report_pending_pods(context)
+    correct_clock(context)
+    _delete_restore_runs(context)
+    report_document(context)
+    warn_of_connections(context)
+    settle_check(context)
+    maintenance_times = settle_upkeep(context)
+    _delete_ended_tasks(context)
+    document = context.document
     if document is None or document.spec.backup is None:
-        _refuse_requests(current)
-        return _decision(current, *upkeep)
+        _refuse_requests(context)
+        return _decision(context, *maintenance_times)
 
-    failures = current.status.consecutive_failures
-    follow_schedule(current, document.spec.backup)
-    record_missed(current, document.schedule)
-    if current.status.consecutive_failures == failures:
-        report_valid_again(current)
-    due, wake = due_run(current, document.schedule), None
+    previous_failures = context.status.consecutive_failures
+    follow_schedule(context, document.spec.backup)
+    record_missed(context, document.schedule)
+    if context.status.consecutive_failures == previous_failures:
+        report_valid_again(context)
+    due = due_run(context, document.schedule)
+    requeue_at = None
     if due is not None:
-        wake = _try_to_start(current, due)
-    elif not current.start_blocked:
-        current.change(waiting=None)
-    stopped = schedule_stopped(observed)
-    current.change(next_scheduled_backup=None if stopped else document.schedule.next_after(now))
-    attempt = current.status.attempt
+        requeue_at = _try_to_start(context, due)
+    elif not context.start_blocked:
+        context.change(waiting=None)
+    is_stopped = schedule_stopped(observed)
+    context.change(next_scheduled_backup=None if is_stopped else document.schedule.next_after(now))
+    attempt = context.status.attempt
     retry_at = attempt.retry_at if attempt is not None and not attempt.settled else None
     return _decision(
-        current,
-        wake,
-        *upkeep,
-        None if stopped else document.schedule.next_start(now),
+        context,
+        requeue_at,
+        *maintenance_times,
+        None if is_stopped else document.schedule.next_start(now),
         retry_at if retry_at is not None and retry_at > now else None,
     )
 
 
-def _decision(current: Round, *wakes: datetime | None) -> BackupDecision:
-    """The decision, with the earliest of these times, and of those at which to see what the actions did."""
-    moments = [moment for moment in wakes if moment is not None]
-    if any(isinstance(action, ClearTrigger) for action in current.actions):
-        moments.append(current.now + AFTER_CLEARING)
-    if any(isinstance(action, StartRun | StartTask) for action in current.actions):
-        moments.append(current.now + REQUEUE_AFTER)
+def _decision(context: Round, *requeue_times: datetime | None) -> BackupDecision:
+    """Build the decision, which requeues at the earliest of `requeue_times`.
+
+    It requeues sooner if the effect of an action needs to be checked.
+    """
+    candidates = [moment for moment in requeue_times if moment is not None]
+    if any(isinstance(action, ClearTrigger) for action in context.actions):
+        candidates.append(context.now + AFTER_CLEARING)
+    if any(isinstance(action, StartRun | StartTask) for action in context.actions):
+        candidates.append(context.now + REQUEUE_AFTER)
     return BackupDecision(
-        status=current.status,
-        lock=_lock(current),
-        actions=tuple(current.actions),
-        wake=min(moments, default=None),
+        status=context.status,
+        lock=_lock(context),
+        actions=tuple(context.actions),
+        wake=min(candidates, default=None),
     )
 
 
-# --- the start of a run ------------------------------------------------------------------------
+# --- starting a run ----------------------------------------------------------------------------
 
 
-def _try_to_start(current: Round, due: DueRun) -> datetime | None:
-    """Start the run, or write down why it waits; returns when to try again."""
-    blocked, attempt = preflight(current.observed, due.trigger), current.status.attempt
+def _try_to_start(context: Round, due: DueRun) -> datetime | None:
+    """Start the run, or record why it is blocked. Return the time to requeue, if any."""
+    blocked = preflight(context.observed, due.trigger)
+    attempt = context.status.attempt
     if attempt is not None and attempt.under_way:
         blocked = Blocked(reason="BackupRunning", message=f"the run {attempt.name} is still in progress")
-    if blocked is None and current.observed.gate is Gate.SILENT and due.request == current.observed.trigger:
-        return current.now + AFTER_SILENCE  # its next heartbeat starts the run
+    if blocked is None and context.observed.gate is Gate.SILENT and due.request == context.observed.trigger:
+        return context.now + AFTER_SILENCE  # its next heartbeat starts the run
     if blocked is None:
-        _start(current, due)
+        _start(context, due)
         return None
     if blocked is HEALTH_UNKNOWN:
-        current.act(ProbeHealth())
+        context.act(ProbeHealth())
         return None
-    old, slot = current.status.waiting, due.slot
-    if old is not None and old.trigger is due.trigger is not Trigger.SCHEDULED:
-        slot = old.slot  # a request has no time of its own before it is accepted
-    current.wait(slot, due.trigger, blocked)
-    again = current.now + REQUEUE_AFTER
+    waiting = context.status.waiting
+    slot = due.slot
+    if waiting is not None and waiting.trigger is due.trigger and due.trigger is not Trigger.SCHEDULED:
+        slot = waiting.slot  # a request has no fixed time until it is accepted
+    context.wait(slot, due.trigger, blocked)
+    requeue_at = context.now + REQUEUE_AFTER
     if due.give_up_at is None:
-        return again
-    probed = current.observed.health is not None and not current.observed.health.ready
-    return min(again, due.give_up_at, *(_last_probes(current, due.give_up_at) if probed else ()))
+        return requeue_at
+    probe_failed = context.observed.health is not None and not context.observed.health.ready
+    probe_times = _last_probes(context, due.give_up_at) if probe_failed else []
+    return min(requeue_at, due.give_up_at, *probe_times)
 
 
-def _last_probes(current: Round, give_up_at: datetime) -> list[datetime]:
-    """When to probe again, so that no verdict on the slot rests on an old answer."""
-    status, ready = current.status, current.status.condition("BackupReady")
-    since = status.last_failure_time if status.consecutive_failures else ready and ready.last_transition_time
-    verdicts = (give_up_at, since + RETRY_GRACE) if since else (give_up_at,)
-    return [verdict - LAST_PROBE for verdict in verdicts if verdict - LAST_PROBE > current.now]
+def _last_probes(context: Round, give_up_at: datetime) -> list[datetime]:
+    """Return the future times just before the slot's deadline and the end of its grace period.
+
+    Probing then ensures that a slot is not reported or missed because of a stale probe result.
+    """
+    status = context.status
+    ready = status.condition("BackupReady")
+    if status.consecutive_failures:
+        failing_since = status.last_failure_time
+    else:
+        failing_since = ready.last_transition_time if ready else None
+    deadlines = [give_up_at]
+    if failing_since:
+        deadlines.append(failing_since + RETRY_GRACE)
+    return [deadline - LAST_PROBE for deadline in deadlines if deadline - LAST_PROBE > context.now]
 
 
-def _start(current: Round, due: DueRun) -> None:
-    attempt = replace(new_attempt(current, due.slot, due.trigger, due.number), counted=due.counted)
-    before = current.status.attempt
-    waits = due.trigger is not Trigger.SCHEDULED and before is not None and not before.settled
-    current.change(
+def _start(context: Round, due: DueRun) -> None:
+    """Record a new attempt and start its run. A requested run defers the pending retry of a slot."""
+    attempt = replace(new_attempt(context, due.slot, due.trigger, due.number), counted=due.counted)
+    previous = context.status.attempt
+    defers_previous = due.trigger is not Trigger.SCHEDULED and previous is not None and not previous.settled
+    context.change(
         attempt=attempt,
-        deferred=before if waits else None,
+        deferred=previous if defers_previous else None,
         waiting=None,
-        last_attempt_time=current.now,
+        last_attempt_time=context.now,
     )
     if due.request:
-        _warn_of_repeated_request(current, due.request)
-        accepted = accepted_requests(current, due.request)
-        current.change(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
-        current.report("BackupManualTriggerAccepted", f"requested by {due.request!r}")
-        current.act(ClearTrigger(value=due.request))
+        _warn_of_repeated_request(context, due.request)
+        accepted = accepted_requests(context, due.request)
+        context.change(accepted_trigger=accepted, last_handled_manual_trigger=due.request)
+        context.report("BackupManualTriggerAccepted", f"requested by {due.request!r}")
+        context.act(ClearTrigger(value=due.request))
     if due.trigger is Trigger.SCHEDULED:
-        mark_handled(current, due.slot)
-    current.act(attempt)
-    current.report("BackupStarted", attempt.start_message)
+        mark_handled(context, due.slot)
+    context.act(attempt)
+    context.report("BackupStarted", attempt.start_message)
 
 
 # --- requests, restores, the lock --------------------------------------------------------------
 
 
-def _warn_of_repeated_request(current: Round, request: str) -> None:
-    """The manager removes the annotation, so a tool that syncs from Git puts the same value back."""
-    if request == current.status.last_handled_manual_trigger:
+def _warn_of_repeated_request(context: Round, request: str) -> None:
+    """Warn if the request has the same value as the previous one.
+
+    The manager removes the annotation, so a GitOps tool would put the same value back on every sync.
+    """
+    if request == context.status.last_handled_manual_trigger:
         message = (
             f"{request!r} also requested the previous manual backup; if the annotation trigger-backup is kept"
             " in Git, remove it there: every sync starts a backup, and with retention.maxCount these replace"
             " the older ones"
         )
-        current.report("TriggerRepeated", message, warning=True)
+        context.report("TriggerRepeated", message, warning=True)
 
 
-def _settle_request(current: Round) -> None:
-    """Clear a request that is accepted, or whose gate has ended. Then its value may be requested again."""
-    observed = current.observed
-    if current.status.accepted_trigger:
-        current.change(accepted_trigger=accepted_requests(current))
-    over = is_accepted(current, observed.trigger) or observed.gate is Gate.ENDED
-    if over and not observed.trigger_stays:
-        current.act(ClearTrigger(value=observed.trigger))
-    _end_withdrawn_wait(current)
+def _settle_request(context: Round) -> None:
+    """Clear a request that was accepted or whose gate has ended, so that its value can be reused."""
+    observed = context.observed
+    if context.status.accepted_trigger:
+        context.change(accepted_trigger=accepted_requests(context))
+    is_handled = is_accepted(context, observed.trigger) or observed.gate is Gate.ENDED
+    if is_handled and not observed.trigger_stays:
+        context.act(ClearTrigger(value=observed.trigger))
+    _end_withdrawn_wait(context)
 
 
-def _end_withdrawn_wait(current: Round) -> None:
-    """Take back what the status says of a request before an upgrade that has ended without a run."""
-    status = current.status
-    waiting, attempt, ready = status.waiting, status.attempt, status.condition("BackupReady")
-    if waiting is None or waiting.trigger is not Trigger.PRE_UPGRADE or requested_run(current) is not None:
+def _end_withdrawn_wait(context: Round) -> None:
+    """Reset `waiting` and `BackupReady` if a pre-upgrade request was withdrawn before it got a run."""
+    status = context.status
+    waiting = status.waiting
+    attempt = status.attempt
+    ready = status.condition("BackupReady")
+    if waiting is None or waiting.trigger is not Trigger.PRE_UPGRADE or requested_run(context) is not None:
         return
     if attempt is not None and (attempt.slot, attempt.trigger) == (waiting.slot, waiting.trigger):
         return  # it was accepted, and its run waits to be created
-    current.change(waiting=None)
-    current.report("BackupRequestEnded", "the pre-upgrade backup is no longer requested")
-    if ready is None or ready.reason != waiting.reason or current.document is None:
+    context.change(waiting=None)
+    context.report("BackupRequestEnded", "the pre-upgrade backup is no longer requested")
+    if ready is None or ready.reason != waiting.reason or context.document is None:
         return
     if status.consecutive_failures:
-        current.set_condition("BackupReady", "False", status.last_failure_reason, status.last_failure_message)
+        context.set_condition("BackupReady", "False", status.last_failure_reason, status.last_failure_message)
     else:
-        current.set_condition("BackupReady", "Unknown", "Valid", "a request was withdrawn; no backup since")
+        context.set_condition("BackupReady", "Unknown", "Valid", "a request was withdrawn; no backup since")
 
 
-def _refuse_requests(current: Round) -> None:
-    """Start nothing: the document is not valid, or asks for no backups. A request gets the reason."""
-    current.change(next_scheduled_backup=None)
-    if current.document is None:
-        problems = describe_problems(current.observed.problems)
-        current.set_condition("BackupReady", "False", "InvalidDocument", problems)
-    else:
-        current.change(schedule=None, first_seen=None)
-    request = requested_run(current)
-    if request is None:
-        current.change(waiting=None)
-    else:
-        _try_to_start(current, request)
+def _refuse_requests(context: Round) -> None:
+    """Update the status of a cluster whose document is invalid or has no `spec.backup`.
 
-
-def _delete_ended_tasks(current: Round) -> None:
-    """Delete the runs beside backups and restores that ended: the status has their results."""
-    for run in current.observed.task_runs:
-        if run.ours and run.state is RunState.FINISHED:
-            current.act(DeleteRun(name=run.name))
-
-
-def _delete_restore_runs(current: Round) -> None:
-    """Delete the runs of restores that ended, or are held, and whose documents are gone.
-
-    While there are no documents of restores at all, as when their CRD is installed again, the runs stay:
-    a run that is deleted before its end is in the document's status would be started again.
+    No run starts. A manual request is recorded as waiting, with the reason.
     """
-    restores = current.observed.restores
+    context.change(next_scheduled_backup=None)
+    if context.document is None:
+        problems = describe_problems(context.observed.problems)
+        context.set_condition("BackupReady", "False", "InvalidDocument", problems)
+    else:
+        context.change(schedule=None, first_seen=None)
+    request = requested_run(context)
+    if request is None:
+        context.change(waiting=None)
+    else:
+        _try_to_start(context, request)
+
+
+def _delete_ended_tasks(context: Round) -> None:
+    """Delete finished check and maintenance runs. Their results are already in the status."""
+    for run in context.observed.task_runs:
+        if run.ours and run.state is RunState.FINISHED:
+            context.act(DeleteRun(name=run.name))
+
+
+def _delete_restore_runs(context: Round) -> None:
+    """Delete finished or held restore runs that no unfinished restore document needs.
+
+    Runs are kept while the restore CRD is missing, as during its reinstallation: a run that is deleted before
+    its result is in the document's status would be started again.
+    """
+    restores = context.observed.restores
     if restores is None:
         return
-    needed = {restore_run_name(each.name) for each in restores}
-    for run in current.observed.restore_runs:
-        if run.ours and (run.held or run.state is RunState.FINISHED) and run.name not in needed:
-            current.act(DeleteRun(name=run.name))
+    needed_names = {restore_run_name(restore.name) for restore in restores}
+    for run in context.observed.restore_runs:
+        if run.ours and (run.held or run.state is RunState.FINISHED) and run.name not in needed_names:
+            context.act(DeleteRun(name=run.name))
 
 
-def _lock(current: Round) -> OperationLock | None:
-    """The operation lock: ours exactly while an attempt is under way; another holder's stays.
+def _lock(context: Round) -> OperationLock | None:
+    """Return the operation lock to write. The manager holds it exactly while an attempt is in progress.
 
-    The existing operator's backups hold it by the same name: with one of its runs it is theirs.
+    Another holder's lock is left unchanged. The OpenBao operator's backups use the same holder name, so the
+    lock is also kept while one of its runs is unfinished.
     """
-    lock, attempt = current.observed.lock, current.status.attempt
+    lock = context.observed.lock
+    attempt = context.status.attempt
     if lock is not None and lock.holder != LOCK_HOLDER:
         return lock
     if attempt is None or not attempt.under_way:
-        theirs = any(not run.ours and run.state is RunState.UNFINISHED for run in current.observed.runs)
-        return lock if theirs else None
+        has_foreign_run = any(
+            not run.ours and run.state is RunState.UNFINISHED for run in context.observed.runs
+        )
+        return lock if has_foreign_run else None
     if lock is not None and lock.message == attempt.name:
         return lock
     return OperationLock(
         operation="Backup",
         holder=LOCK_HOLDER,
         message=attempt.name,
-        acquired_at=current.now,
-        renewed_at=current.now,
+        acquired_at=context.now,
+        renewed_at=context.now,
     )

@@ -26,32 +26,33 @@ class DueRun(Value, frozen=True, kw_only=True):
     slot: datetime
     trigger: Trigger
     number: int = 1
-    #: Whether `consecutiveFailures` has the failure of this slot already.
+    #: Whether `consecutiveFailures` already includes this slot.
     counted: bool = False
     #: The value of the request, for a manual run.
     request: str = ""
-    #: When the slot is given up.
+    #: When the slot expires.
     give_up_at: datetime | None = None
 
 
 def schedule_stopped(observed: Observed) -> bool:
-    """Whether no slot counts now: suspended, or paused as a whole."""
+    """Return whether the schedule is inactive: missing, suspended, or paused with the whole cluster."""
     document = observed.document
     backup = document.spec.backup if document else None
     return document is None or backup is None or backup.suspend or document.spec.paused
 
 
 def deadline_of_slot(document: OpenBaoCluster | None, slot: datetime) -> datetime:
-    """When a slot of the document's schedule is given up."""
+    """Return the time at which a slot of the document's schedule expires."""
     if document is None or document.spec.backup is None:
         raise InternalError("find the deadline of a slot", "the document is not valid, or has no schedule")
     return document.schedule.deadline_of(slot, document.spec.backup.starting_deadline)
 
 
 def give_up_at(observed: Observed, attempt: Attempt) -> datetime | None:
-    """When the attempt's slot is not tried again; None: a manual run is never repeated.
+    """Return the time after which the attempt's slot is no longer retried.
 
-    While no valid document is in force, the deadline is unknown and far away.
+    None means no retries: the run is manual, or the schedule is stopped. While there is no valid document,
+    the deadline is unknown, and a time in the far future is returned.
     """
     if attempt.trigger is not Trigger.SCHEDULED:
         return None
@@ -61,119 +62,129 @@ def give_up_at(observed: Observed, attempt: Attempt) -> datetime | None:
 
 
 def handled_until(status: BackupStatus) -> datetime | None:
-    """The time up to which all slots were attempted or counted as missed; None while no slot counts."""
+    """Return the time up to which all slots were attempted or missed; None without an active schedule."""
     if status.schedule is None:
         return None
-    last = status.last_attempt_scheduled_time
-    return max(status.schedule.since, last) if last else status.schedule.since
+    last_slot = status.last_attempt_scheduled_time
+    return max(status.schedule.since, last_slot) if last_slot else status.schedule.since
 
 
 def newest_slot(schedule: Schedule, status: BackupStatus, now: datetime) -> datetime | None:
-    """The newest slot that has started, and was neither attempted nor counted as missed."""
+    """Return the newest slot that has started, and was neither attempted nor counted as missed."""
     since = handled_until(status)
     return None if since is None else schedule.newest_started(since, now)
 
 
-def requested_run(current: Round) -> DueRun | None:
-    """The manual run that somebody requests, unless that request is accepted already or has ended."""
-    observed = current.observed
-    ended = observed.trigger if observed.gate is Gate.ENDED else ""
-    request = next((r for r in _requests(current) if r != ended and not is_accepted(current, r)), "")
+def requested_run(context: Round) -> DueRun | None:
+    """Return the run for the first manual request that is neither accepted nor withdrawn, if any."""
+    observed = context.observed
+    withdrawn = observed.trigger if observed.gate is Gate.ENDED else ""
+    pending = (
+        value for value in _requests(context) if value != withdrawn and not is_accepted(context, value)
+    )
+    request = next(pending, "")
     if not request:
         return None
-    moment = current.now.replace(microsecond=0)
+    run_time = context.now.replace(microsecond=0)
     document = observed.document
     if document is not None and document.spec.backup is not None:
-        # A run's name is made of its time: the name at a slot's time belongs to the slot.
-        is_slot = document.schedule.next_after(moment - _SECOND) == moment
-        moment += _SECOND if is_slot else timedelta()
+        # Run names are derived from the time, so avoid a time that belongs to a scheduled slot.
+        is_slot = document.schedule.next_after(run_time - _SECOND) == run_time
+        if is_slot:
+            run_time += _SECOND
     return DueRun(
-        slot=moment,
+        slot=run_time,
         trigger=trigger_of_request(request),
-        number=first_free_number(current, moment),
+        number=first_free_number(context, run_time),
         request=request,
     )
 
 
-def accepted_requests(current: Round, new: str = "") -> str:
-    """The value of `acceptedTrigger`: the accepted requests that are still there, one on each line."""
-    return "\n".join(each for each in _requests(current) if each == new or is_accepted(current, each))
+def accepted_requests(context: Round, new: str = "") -> str:
+    """Return the value for `acceptedTrigger`: the accepted requests that still exist, one per line."""
+    return "\n".join(
+        request for request in _requests(context) if request == new or is_accepted(context, request)
+    )
 
 
-def is_accepted(current: Round, request: str) -> bool:
-    """Whether `acceptedTrigger` has this request, which may have several lines itself."""
-    return bool(request) and f"\n{request}\n" in f"\n{current.status.accepted_trigger}\n"
+def is_accepted(context: Round, request: str) -> bool:
+    """Return whether `acceptedTrigger` contains the request, which may itself span several lines."""
+    return bool(request) and f"\n{request}\n" in f"\n{context.status.accepted_trigger}\n"
 
 
-def _requests(current: Round) -> list[str]:
-    return [each for each in (current.observed.trigger, current.observed.second_trigger) if each]
+def _requests(context: Round) -> list[str]:
+    return [request for request in (context.observed.trigger, context.observed.second_trigger) if request]
 
 
-def due_run(current: Round, schedule: Schedule) -> DueRun | None:
-    """The run that is due: a manual request first, then the newest slot, then the retry of an earlier one."""
-    request = requested_run(current)
+def due_run(context: Round, schedule: Schedule) -> DueRun | None:
+    """Return the run that is due: a manual request, else the newest slot, else a pending retry."""
+    request = requested_run(context)
     if request is not None:
         return request
-    slot = newest_slot(schedule, current.status, current.now)
+    slot = newest_slot(schedule, context.status, context.now)
     if slot is not None:
         return DueRun(
             slot=slot,
             trigger=Trigger.SCHEDULED,
-            number=first_free_number(current, slot),
-            give_up_at=deadline_of_slot(current.document, slot),
+            number=first_free_number(context, slot),
+            give_up_at=deadline_of_slot(context.document, slot),
         )
-    attempt = current.status.attempt
-    if attempt is None or attempt.settled or attempt.retry_at is None or current.now < attempt.retry_at:
+    attempt = context.status.attempt
+    if attempt is None or attempt.settled or attempt.retry_at is None or context.now < attempt.retry_at:
         return None
     return DueRun(
         slot=attempt.slot,
         trigger=attempt.trigger,
-        number=first_free_number(current, attempt.slot, attempt.number + 1),
+        number=first_free_number(context, attempt.slot, attempt.number + 1),
         counted=attempt.counted,
-        give_up_at=give_up_at(current.observed, attempt),
+        give_up_at=give_up_at(context.observed, attempt),
     )
 
 
-def first_free_number(current: Round, slot: datetime, number: int = 1) -> int:
-    """The first number from `number` on that no known run has, and not the last good backup either.
+def first_free_number(context: Round, slot: datetime, number: int = 1) -> int:
+    """Return the first attempt number, starting at `number`, that is unused for this slot.
 
-    That one's run may be forgotten already. Another run with its key would find it, and make no backup.
+    The last good backup's number is skipped too, even if its run was deleted: a new run with the same key
+    would find that backup, and not create one.
     """
-    observed, last = current.observed, current.status.last_successful_backup
-    taken = {run.name for run in observed.runs}
-    if current.status.attempt is not None:
-        taken.add(current.status.attempt.name)
-    repeated = current.status.repeated_slots
+    observed = context.observed
+    last_backup = context.status.last_successful_backup
+    used_names = {run.name for run in observed.runs}
+    if context.status.attempt is not None:
+        used_names.add(context.status.attempt.name)
+    repeated = context.status.repeated_slots
     if repeated is not None and slot <= repeated.until:
         number = max(number, repeated.number)
-    while run_name(observed.name, slot, number) in taken or (
-        last is not None and short_id(observed.uid + observed.secret, slot, number) in last.key
+    while run_name(observed.name, slot, number) in used_names or (
+        last_backup is not None and short_id(observed.uid + observed.secret, slot, number) in last_backup.key
     ):
         number += 1
     return number
 
 
-def new_attempt(current: Round, slot: datetime, trigger: Trigger, number: int, target: str = "") -> Attempt:
-    """The attempt with this number, into the primary target or into this fallback target."""
-    observed, document = current.observed, current.document
+def new_attempt(context: Round, slot: datetime, trigger: Trigger, number: int, target: str = "") -> Attempt:
+    """Build an attempt to back up to the fallback `target`, or to the primary target if it is empty."""
+    observed = context.observed
+    document = context.document
     if document is None or document.spec.backup is None:
         raise InternalError(
             f"start a run of {observed.name}", "its document is not valid, or asks for no backups"
         )
-    place = document.spec.backup.at(target or PRIMARY).target
-    prefix = cluster_prefix(place.path_prefix, observed.namespace, observed.name)
-    digits = short_id(observed.uid + observed.secret, slot, number)
+    target_spec = document.spec.backup.at(target or PRIMARY).target
+    prefix = cluster_prefix(target_spec.path_prefix, observed.namespace, observed.name)
+    backup_id = short_id(observed.uid + observed.secret, slot, number)
     return Attempt(
         name=run_name(observed.name, slot, number),
         key=stored_key(
-            backup_key(prefix, slot, digits, kind_of_trigger(trigger)), encrypted=bool(place.recipients)
+            backup_key(prefix, slot, backup_id, kind_of_trigger(trigger)),
+            encrypted=bool(target_spec.recipients),
         ),
         slot=slot,
         trigger=trigger,
         number=number,
-        accepted=current.now,
+        accepted=context.now,
         target=target,
-        folder=place.path,
-        # Anyone who asks for a run accepts the folder as it is.
-        earlier=current.known_backup if trigger is Trigger.SCHEDULED and not target else "",
+        folder=target_spec.path,
+        # A manual request accepts the folder as it is, even without the earlier backup.
+        earlier=context.known_backup if trigger is Trigger.SCHEDULED and not target else "",
     )

@@ -1,4 +1,4 @@
-"""Sends a slot on to a fallback target if the primary one fails, and remembers that it did."""
+"""Retries a slot on a fallback target if the primary target fails, and records that in the status."""
 
 from __future__ import annotations
 
@@ -10,57 +10,60 @@ from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import may_blame_target
 
-#: "False" from a backup into a fallback target until the next one into the primary target.
+#: This condition is "False" from a backup to a fallback target until the next backup to the primary one.
 PRIMARY_WORKS = "PrimaryTargetWorks"
 _LONGEST_MESSAGE = 512
 
 
-def fall_back(current: Round, attempt: Attempt, result: Result | None) -> bool:
-    """Start a further attempt at once, into the next fallback target. False if there is none to try."""
-    backup = current.document.spec.backup if current.document else None
-    if backup is None or current.observed.stopping or (result is not None and not may_blame_target(result)):
+def fall_back(context: Round, attempt: Attempt, result: Result | None) -> bool:
+    """Immediately start an attempt on the next fallback target. Return False if there is none to try."""
+    backup = context.document.spec.backup if context.document else None
+    if backup is None or context.observed.stopping or (result is not None and not may_blame_target(result)):
         return False
-    order = ("", *backup.fallback_names)
-    later = order[order.index(attempt.target) + 1 :] if attempt.target in order else ()
-    if not later:
+    targets = ("", *backup.fallback_names)
+    remaining = targets[targets.index(attempt.target) + 1 :] if attempt.target in targets else ()
+    if not remaining:
         return False
-    reason, message = (result.reason, result.message) if result else ("NoResult", "the run left no result")
-    first = attempt.primary or EarlierFailure(reason=reason, message=message[:_LONGEST_MESSAGE])
-    number = first_free_number(current, attempt.slot, attempt.number + 1)
-    begun = new_attempt(current, attempt.slot, attempt.trigger, number, later[0])
-    begun = replace(begun, counted=attempt.counted, primary=first, after=attempt.name)
-    current.change(attempt=begun, last_attempt_time=current.now)
-    current.report("BackupFallsBack", f"{reason}: {message}; trying the target {later[0]}", warning=True)
-    current.act(begun)
-    current.report("BackupStarted", begun.start_message)
+    reason = result.reason if result else "NoResult"
+    message = result.message if result else "the run left no result"
+    primary_failure = attempt.primary or EarlierFailure(reason=reason, message=message[:_LONGEST_MESSAGE])
+    number = first_free_number(context, attempt.slot, attempt.number + 1)
+    next_attempt = new_attempt(context, attempt.slot, attempt.trigger, number, remaining[0])
+    next_attempt = replace(next_attempt, counted=attempt.counted, primary=primary_failure, after=attempt.name)
+    context.change(attempt=next_attempt, last_attempt_time=context.now)
+    context.report("BackupFallsBack", f"{reason}: {message}; trying the target {remaining[0]}", warning=True)
+    context.act(next_attempt)
+    context.report("BackupStarted", next_attempt.start_message)
     return True
 
 
 def with_primary_failure(attempt: Attempt, result: Result | None) -> Result | None:
-    """The failure of a whole slot. After a fallback, it leads with that of the primary target."""
+    """Return a fallback's failed result with the primary target's reason, and its message prepended."""
     if attempt.primary is None or result is None:
         return result
-    too = f"the target {attempt.target} also failed: {result.reason}: {result.message}"
-    return replace(result, reason=attempt.primary.reason, message=f"{attempt.primary.message}; {too}")
+    fallback_message = f"the target {attempt.target} also failed: {result.reason}: {result.message}"
+    return replace(
+        result, reason=attempt.primary.reason, message=f"{attempt.primary.message}; {fallback_message}"
+    )
 
 
 def describe_fallback(target: str, reason: str, message: str) -> str:
-    """That a backup went to this target, and how the primary one failed."""
+    """Return a message that names the fallback target used, and why the primary target failed."""
     return f"the primary target failed, so the last backup went to {target}; {reason}: {message}"
 
 
-def record_target(current: Round, attempt: Attempt, result: Result) -> None:
-    """Record which target took the backup. Call it before the status has that backup."""
-    status = current.status
+def record_target(context: Round, attempt: Attempt, result: Result) -> None:
+    """Record whether the primary or a fallback target took the backup. Call before `record_success`."""
+    status = context.status
     if attempt.primary is not None:
-        last = status.last_successful_backup
-        if last is not None and not last.target:
-            current.change(last_primary_backup=last)
+        last_backup = status.last_successful_backup
+        if last_backup is not None and not last_backup.target:
+            context.change(last_primary_backup=last_backup)
         message = describe_fallback(attempt.target, attempt.primary.reason, attempt.primary.message)
-        current.set_condition(PRIMARY_WORKS, "False", attempt.primary.reason, message, since=result.finished)
+        context.set_condition(PRIMARY_WORKS, "False", attempt.primary.reason, message, since=result.finished)
     elif status.condition(PRIMARY_WORKS) is not None:
-        current.change(last_primary_backup=None)
-        current.set_condition(
+        context.change(last_primary_backup=None)
+        context.set_condition(
             PRIMARY_WORKS,
             "True",
             "BackupSucceeded",

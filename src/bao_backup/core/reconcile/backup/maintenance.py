@@ -1,6 +1,7 @@
-"""Scheduled work beside the backups: when it starts, and what its end means.
+"""Starts scheduled maintenance (scrubs, drills, prunes, copies), and records its results.
 
-`upkeep_table` has the kinds. Their runs hold no lock and block no backup. A cluster has one at a time.
+`maintenance_kinds` lists the kinds. Their runs hold no lock and block no backup. Each cluster has at most one
+maintenance run at a time.
 """
 
 from __future__ import annotations
@@ -27,52 +28,53 @@ from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.verify.scrub import NOTHING_READ
 
-#: A run that is not observed so long after its start is lost.
+#: A run that does not exist this long after its start is considered lost.
 LOST_AFTER = timedelta(minutes=5)
-#: How soon to check whether another run has ended.
+#: The delay before checking whether another maintenance run has finished.
 REQUEUE_AFTER = timedelta(seconds=60)
-#: How soon to repeat a copy that failed, if it has no schedule.
+#: The delay before retrying a failed copy that has no schedule.
 RETRY_COPY_AFTER = timedelta(minutes=15)
-#: A success that is valid until the second slot after it is valid at least so long.
+#: The lower bound for the default validity of a success, which lasts until the second slot after it.
 LEAST_VALID = timedelta(days=1)
-#: The existing operator's limits for `restoreTest`.
-_LONGEST_REASON, _LONGEST_MESSAGE = 64, 512
+#: The OpenBao operator's schema limits for `restoreTest`.
+_LONGEST_REASON = 64
+_LONGEST_MESSAGE = 512
 
 
-def settle_upkeep(current: Round) -> list[datetime]:
-    """Record the runs that ended, and start those that are due. Returns when to look again.
+def settle_upkeep(context: Round) -> list[datetime]:
+    """Record finished maintenance runs, and start those that are due. Return the times to requeue.
 
-    While no valid document is in force, runs are followed and none starts.
+    While there is no valid document, active runs are tracked but no new run starts.
     """
-    kinds = _kinds(current)
+    kinds = _kinds(context)
     for kind in kinds:
-        _settle_end(current, kind)
-    # One runs at a time. The kind that ran longest ago comes first, so that a frequent one keeps none out.
-    # Only a fallback's handover comes before it: the other targets then copy from a complete primary one.
-    in_turn = sorted(
-        kinds, key=lambda kind: (not _awaits_handover(current, kind), _last_end(_status_of(current, kind)))
+        _settle_end(context, kind)
+    # Only one kind runs at a time. The least recently run comes first, so that a frequent one cannot starve
+    # the others. A fallback's handover takes priority, so that other targets copy from a complete primary.
+    by_priority = sorted(
+        kinds, key=lambda kind: (not _awaits_handover(context, kind), _last_end(_status_of(context, kind)))
     )
-    wakes = [_settle_start(current, kind) for kind in in_turn]
-    return [wake for wake in wakes if wake is not None]
+    requeue_times = [_settle_start(context, kind) for kind in by_priority]
+    return [requeue_at for requeue_at in requeue_times if requeue_at is not None]
 
 
-def _kinds(current: Round) -> tuple[Upkeep, ...]:
-    return kinds_of(current.document.spec.backup if current.document else None, current.status)
+def _kinds(context: Round) -> tuple[Upkeep, ...]:
+    return kinds_of(context.document.spec.backup if context.document else None, context.status)
 
 
-def _status_of(current: Round, kind: Upkeep) -> UpkeepStatus:
-    return kind.status_in(current.status) or UpkeepStatus()
+def _status_of(context: Round, kind: Upkeep) -> UpkeepStatus:
+    return kind.status_in(context.status) or UpkeepStatus()
 
 
-def _start_task(current: Round, kind: Upkeep, name: str) -> None:
-    source = _source_of_copies(current, kind) if kind.task is Task.COPY else ""
+def _start_task(context: Round, kind: Upkeep, name: str) -> None:
+    source = _source_of_copies(context, kind) if kind.task is Task.COPY else ""
     reads_primary = not source and (not kind.target or kind.task is Task.COPY)
-    earlier = current.known_backup if reads_primary else ""
-    current.act(StartTask(name=name, earlier=earlier, target=kind.target, source=source))
+    expected_backup = context.known_backup if reads_primary else ""
+    context.act(StartTask(name=name, earlier=expected_backup, target=kind.target, source=source))
 
 
-def _spec_of(current: Round, kind: Upkeep) -> UpkeepSpec | None:
-    document = current.document
+def _spec_of(context: Round, kind: Upkeep) -> UpkeepSpec | None:
+    document = context.document
     return kind.spec(document.spec.backup) if document and document.spec.backup else None
 
 
@@ -80,166 +82,189 @@ def _last_end(status: UpkeepStatus) -> float:
     return status.last.finished_at.timestamp() if status.last and status.last.finished_at else 0.0
 
 
-def _settle_end(current: Round, kind: Upkeep) -> None:
-    status = _status_of(current, kind)
-    if current.document is not None and _spec_of(current, kind) is None:
-        if kind.status_in(current.status) is not None:
-            current.status = kind.put_into(current.status, None)
-            current.remove_condition(kind.condition)
-            record_warnings(current, kind.words, None)
+def _settle_end(context: Round, kind: Upkeep) -> None:
+    """Track the kind's active run, or clear its status if the document no longer configures it."""
+    status = _status_of(context, kind)
+    if context.document is not None and _spec_of(context, kind) is None:
+        if kind.status_in(context.status) is not None:
+            context.status = kind.put_into(context.status, None)
+            context.remove_condition(kind.condition)
+            record_warnings(context, kind.words, None)
             if kind.task is Task.COPY:
-                forget_holds(current, kind.target or COPY)
+                forget_holds(context, kind.target or COPY)
     elif status.active is not None:
-        followed = _follow(current, kind, status, status.active)
-        current.status = kind.put_into(current.status, followed)
+        new_status = _follow(context, kind, status, status.active)
+        context.status = kind.put_into(context.status, new_status)
 
 
-def _settle_start(current: Round, kind: Upkeep) -> datetime | None:
-    document, spec = current.document, _spec_of(current, kind)
+def _settle_start(context: Round, kind: Upkeep) -> datetime | None:
+    """Start the kind's run if it is due, and flag an overdue success. Return the time to requeue."""
+    document = context.document
+    spec = _spec_of(context, kind)
     if document is None or spec is None:
         return None
-    status, wake = _start_if_due(current, kind, _status_of(current, kind), document, spec)
-    wake = _expire(current, kind, status, _valid_until(status, document, spec), wake)
+    status, requeue_at = _start_if_due(context, kind, _status_of(context, kind), document, spec)
+    requeue_at = _expire(context, kind, status, _valid_until(status, document, spec), requeue_at)
     if status != UpkeepStatus():
-        current.status = kind.put_into(current.status, status)
-    return wake
+        context.status = kind.put_into(context.status, status)
+    return requeue_at
 
 
-# --- the start of a run ------------------------------------------------------------------------
+# --- starting a run ----------------------------------------------------------------------------
 
 
 def _start_if_due(
-    current: Round, kind: Upkeep, status: UpkeepStatus, document: OpenBaoCluster, spec: UpkeepSpec
+    context: Round, kind: Upkeep, status: UpkeepStatus, document: OpenBaoCluster, spec: UpkeepSpec
 ) -> tuple[UpkeepStatus, datetime | None]:
-    """Start the run that is due, unless another one is under way. Returns when the next one is due."""
-    observed, now, wake = current.observed, current.now, None
+    """Start a run if one is due and no other is active. Return the new status and the requeue time."""
+    observed = context.observed
+    now = context.now
+    requeue_at: datetime | None = None
     slot: datetime | None = None
     if spec.every_successful_backups:
-        count = current.status.successful_backups - status.last_backup_count
-        wake = _retry_at(kind, status)
-        if count >= spec.every_successful_backups or (wake is not None and wake <= now):
-            slot, wake = now.replace(microsecond=0), None
+        new_backups = context.status.successful_backups - status.last_backup_count
+        requeue_at = _retry_at(kind, status)
+        if new_backups >= spec.every_successful_backups or (requeue_at is not None and requeue_at <= now):
+            slot = now.replace(microsecond=0)
+            requeue_at = None
     elif document.spec.backup is not None:
         status, since = _follow_schedule(status, spec.schedule, document.spec.backup.time_zone, now)
         schedule = Schedule.parse(spec.schedule, document.spec.backup.time_zone)
-        slot, wake = schedule.latest_between(since, now), schedule.next_after(now)
-    if slot is None and (status.repeat_due or _awaits_handover(current, kind)):
+        slot = schedule.latest_between(since, now)
+        requeue_at = schedule.next_after(now)
+    if slot is None and (status.repeat_due or _awaits_handover(context, kind)):
         slot = now.replace(microsecond=0)
-    if slot is not None and slot == status.last_scheduled_at:  # the name is taken
+    if slot is not None and slot == status.last_scheduled_at:  # that run name is already used
         return status, slot + timedelta(seconds=1)
     if slot is None or status.active is not None:
-        return status, wake
+        return status, requeue_at
     if document.spec.paused or restore_hold(document) or observed.stopping or observed.terminating:
-        return status, wake
+        return status, requeue_at
     if (
         kind.target
         and kind.task is Task.COPY
-        and _primary_fails(current)
-        and not _source_of_copies(current, kind)
+        and _primary_fails(context)
+        and not _source_of_copies(context, kind)
     ):
-        return status, wake  # there is nothing to read; its next backup makes the copy due
-    if not observed.upkeep_room or any(_status_of(current, each).active for each in _kinds(current)):
+        return status, requeue_at  # no readable source; the next backup makes the copy due
+    if not observed.upkeep_room or any(_status_of(context, other).active for other in _kinds(context)):
         return status, now + REQUEUE_AFTER
     name = task_run_name(kind.task, observed.name, slot, kind.target)
-    _start_task(current, kind, name)
-    current.report(f"{kind.event}Started", name)
-    started = replace(
+    _start_task(context, kind, name)
+    context.report(f"{kind.event}Started", name)
+    new_status = replace(
         status,
         active=ActiveUpkeep(name=name, started_at=now),
         last_scheduled_at=slot,
-        last_backup_count=current.status.successful_backups,
+        last_backup_count=context.status.successful_backups,
         repeat_due=False,
     )
-    return started, wake
+    return new_status, requeue_at
 
 
 def _retry_at(kind: Upkeep, status: UpkeepStatus) -> datetime | None:
-    """When to repeat a failed copy that follows backups: the next one may be a day away. Damage stays."""
-    last = status.last
-    if kind.task is not Task.COPY or last is None or last.outcome == "Passed" or last.reason in DAMAGE:
+    """Return when to retry a failed copy that is triggered by backups, or None.
+
+    The next backup may be a day away. A copy that found damage is not retried, since the damage persists.
+    """
+    last_run = status.last
+    if (
+        kind.task is not Task.COPY
+        or last_run is None
+        or last_run.outcome == "Passed"
+        or last_run.reason in DAMAGE
+    ):
         return None
-    return None if status.active else last.finished_at + RETRY_COPY_AFTER
+    return None if status.active else last_run.finished_at + RETRY_COPY_AFTER
 
 
-def _primary_fails(current: Round) -> bool:
-    condition = current.status.condition(PRIMARY_WORKS)
+def _primary_fails(context: Round) -> bool:
+    condition = context.status.condition(PRIMARY_WORKS)
     return condition is not None and condition.status == "False"
 
 
-def _fallback_names(current: Round) -> tuple[str, ...]:
-    backup = current.document.spec.backup if current.document else None
+def _fallback_names(context: Round) -> tuple[str, ...]:
+    backup = context.document.spec.backup if context.document else None
     return backup.fallback_names if backup else ()
 
 
-def _source_of_copies(current: Round, kind: Upkeep) -> str:
-    """The fallback that took the last backup, which the other targets then copy from. Else empty."""
-    last = current.status.last_successful_backup
-    source = last.target if last else ""
-    return source if source != kind.target and source in _fallback_names(current) else ""
+def _source_of_copies(context: Round, kind: Upkeep) -> str:
+    """Return the fallback target to copy from if it took the last backup, else an empty string."""
+    last_backup = context.status.last_successful_backup
+    source = last_backup.target if last_backup else ""
+    return source if source != kind.target and source in _fallback_names(context) else ""
 
 
-def _awaits_handover(current: Round, kind: Upkeep) -> bool:
-    """Whether this is the copy to a fallback, and none has succeeded since the primary target came back.
+def _awaits_handover(context: Round, kind: Upkeep) -> bool:
+    """Return whether `kind` is a copy to a fallback that has not succeeded since the primary recovered.
 
-    That copy first brings the fallback's own backups into the primary target. It does not wait for its
-    schedule, and is tried once for each backup.
+    That copy first hands the fallback's own backups over to the primary target. It does not wait for its
+    schedule, and is tried once per backup.
     """
-    back, status = current.status.condition(PRIMARY_WORKS), _status_of(current, kind)
-    if kind.task is not Task.COPY or kind.target not in _fallback_names(current):
+    primary_works = context.status.condition(PRIMARY_WORKS)
+    status = _status_of(context, kind)
+    if kind.task is not Task.COPY or kind.target not in _fallback_names(context):
         return False
-    if back is None or back.status != "True" or status.last_backup_count >= current.status.successful_backups:
+    if (
+        primary_works is None
+        or primary_works.status != "True"
+        or status.last_backup_count >= context.status.successful_backups
+    ):
         return False
-    return status.last_success_time is None or status.last_success_time < back.last_transition_time
+    return status.last_success_time is None or status.last_success_time < primary_works.last_transition_time
 
 
 def _follow_schedule(
     status: UpkeepStatus, expression: str, zone: str, now: datetime
 ) -> tuple[UpkeepStatus, datetime]:
-    """Since when slots count: the last one that was handled, or when the schedule was first seen.
+    """Return the status with the current schedule, and the time after which slots are due.
 
-    If the last one is in the future, because a clock was wrong, slots count from now.
+    That time is the last handled slot, or when the schedule was first seen. If it is in the future, because a
+    clock was wrong, slots count from now.
     """
-    seen = status.schedule
-    if seen is not None and (seen.expression, seen.time_zone) == (expression, zone):
-        since = max(seen.since, status.last_scheduled_at or seen.since)
+    schedule = status.schedule
+    if schedule is not None and (schedule.expression, schedule.time_zone) == (expression, zone):
+        since = max(schedule.since, status.last_scheduled_at or schedule.since)
         if since <= now:
             return status, since
-    seen = ObservedSchedule(expression=expression, time_zone=zone, since=now)
-    return replace(status, schedule=seen, last_scheduled_at=None), now
+    schedule = ObservedSchedule(expression=expression, time_zone=zone, since=now)
+    return replace(status, schedule=schedule, last_scheduled_at=None), now
 
 
-# --- its end -----------------------------------------------------------------------------------
+# --- recording a result ------------------------------------------------------------------------
 
 
-def _follow(current: Round, kind: Upkeep, status: UpkeepStatus, active: ActiveUpkeep) -> UpkeepStatus:
-    run = next((run for run in current.observed.task_runs if run.name == active.name), None)
+def _follow(context: Round, kind: Upkeep, status: UpkeepStatus, active: ActiveUpkeep) -> UpkeepStatus:
+    """Return the status after checking the active run: restart it if missing, record it if it ended."""
+    run = next((run for run in context.observed.task_runs if run.name == active.name), None)
     if run is not None and run.state is RunState.UNFINISHED:
         return status
-    if run is None and current.document is not None and current.now < active.started_at + LOST_AFTER:
-        _start_task(current, kind, active.name)
+    if run is None and context.document is not None and context.now < active.started_at + LOST_AFTER:
+        _start_task(context, kind, active.name)
         return status
-    return _record(current, kind, status, _result_of(run, active, current.now))
+    return _record(context, kind, status, _result_of(run, active, context.now))
 
 
 def _result_of(run: Run | None, active: ActiveUpkeep, now: datetime) -> Result:
-    """The result of the run. A run without one has failed."""
+    """Return the run's result, or build a failure if the run is lost or belongs to another manager."""
     if run is not None and run.result is not None:
         return run.result
     reason = "RunLost" if run is None else "AnotherManager"
-    why = "no longer exists" if run is None else "belongs to another manager"
+    detail = "no longer exists" if run is None else "belongs to another manager"
     return Result(
         outcome=Outcome.FAILED,
         reason=reason,
-        message=f"the run {active.name} {why}; the next one starts on schedule",
+        message=f"the run {active.name} {detail}; the next one starts on schedule",
         exit_code=InterruptedRunError.exit_code,
         started=active.started_at,
         finished=now,
     )
 
 
-def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) -> UpkeepStatus:
-    assert status.active is not None  # noqa: S101 - it was followed
-    last = FinishedUpkeep(
+def _record(context: Round, kind: Upkeep, status: UpkeepStatus, result: Result) -> UpkeepStatus:
+    """Record a finished run in conditions and events, and return the kind's new status."""
+    assert status.active is not None  # noqa: S101 - only an active run has a result
+    last_run = FinishedUpkeep(
         name=status.active.name,
         finished_at=result.finished,
         outcome="Passed" if result.succeeded else "Failed",
@@ -248,58 +273,64 @@ def _record(current: Round, kind: Upkeep, status: UpkeepStatus, result: Result) 
         key=result.key,
         digest=f"sha256:{result.sha256}" if result.sha256 else "",
     )
-    # A run that began before the repair may fail, and its repeat stays due.
+    # A run that started before the repair may fail; its retry then remains due.
     had_failed = status.last is not None and status.last.outcome != "Passed"
-    status = replace(status, active=None, last=last, repeat_due=status.repeat_due and not result.succeeded)
-    record_warnings(current, kind.words, result)
+    status = replace(
+        status, active=None, last=last_run, repeat_due=status.repeat_due and not result.succeeded
+    )
+    record_warnings(context, kind.words, result)
     if kind.task is Task.COPY:
-        record_holdings(current, kind.target or COPY, result, after_failure=had_failed)
-        record_holds_of_copy(current, kind.target or COPY, result)
-        repeat_after_copy(current, kind.target, result)
+        record_holdings(context, kind.target or COPY, result, after_failure=had_failed)
+        record_holds_of_copy(context, kind.target or COPY, result)
+        repeat_after_copy(context, kind.target, result)
     if not kind.target:
-        record_checks(current, result)
+        record_checks(context, result)
     if result.succeeded:
-        holds = "Unknown" if result.reason == NOTHING_READ else "True"
-        if not failure_stands(current, kind, result):
-            current.set_condition(kind.condition, holds, result.reason, result.message, since=result.finished)
-        current.report(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
+        condition_status = "Unknown" if result.reason == NOTHING_READ else "True"
+        if not failure_stands(context, kind, result):
+            context.set_condition(
+                kind.condition, condition_status, result.reason, result.message, since=result.finished
+            )
+        context.report(f"{kind.event}Completed", "; ".join((result.message, *result.warnings)))
         if kind.task is Task.DRILL:
             seconds = result.recovery_seconds
-            current.change(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
-        # A scrub that had nothing to read is no success for an objective.
+            context.change(last_recovery_duration=f"{seconds:.1f}s" if seconds else "")
+        # A scrub that had nothing to read does not count towards an objective.
         return status if result.reason == NOTHING_READ else replace(status, last_success_time=result.finished)
-    # An interrupted run says nothing about the backups: the previous result stays valid.
-    # Nor does a run that could not read them end the damage that an earlier one found.
-    before = current.status.condition(kind.condition)
-    hides_damage = before is not None and before.reason in DAMAGE and result.reason not in DAMAGE
+    # An interrupted run says nothing about the backups, so the previous result stays valid. Likewise, a run
+    # that could not read them does not clear damage that an earlier run found.
+    previous = context.status.condition(kind.condition)
+    hides_damage = previous is not None and previous.reason in DAMAGE and result.reason not in DAMAGE
     if result.exit_code != InterruptedRunError.exit_code and not hides_damage:
-        current.set_condition(kind.condition, "False", result.reason, result.message, since=result.finished)
-    current.report(f"{kind.event}Failed", f"{result.reason}: {result.message}", warning=True)
+        context.set_condition(kind.condition, "False", result.reason, result.message, since=result.finished)
+    context.report(f"{kind.event}Failed", f"{result.reason}: {result.message}", warning=True)
     return status
 
 
 def _valid_until(status: UpkeepStatus, document: OpenBaoCluster, spec: UpkeepSpec) -> datetime | None:
-    """How long the last success speaks for the backups. None without one."""
-    success, backup = status.last_success_time, document.spec.backup
-    if success is None or backup is None:
+    """Return when the last success expires, or None if there has been none."""
+    last_success = status.last_success_time
+    backup = document.spec.backup
+    if last_success is None or backup is None:
         return None
     if spec.valid_for is not None:
-        return success + spec.valid_for
+        return last_success + spec.valid_for
     schedule = Schedule.parse(spec.schedule, backup.time_zone)
     # A run may take longer than the time between two slots.
-    return max(schedule.next_after(schedule.next_after(success)), success + LEAST_VALID)
+    return max(schedule.next_after(schedule.next_after(last_success)), last_success + LEAST_VALID)
 
 
 def _expire(
-    current: Round, kind: Upkeep, status: UpkeepStatus, end: datetime | None, wake: datetime | None
+    context: Round, kind: Upkeep, status: UpkeepStatus, end: datetime | None, wake: datetime | None
 ) -> datetime | None:
-    """Change the condition where the last success is too old. Returns when to look again."""
-    condition, success = current.status.condition(kind.condition), status.last_success_time
-    if condition is None or condition.status != "True" or success is None or end is None:
+    """Set the condition to Overdue if the last success has expired. Return the time to requeue."""
+    condition = context.status.condition(kind.condition)
+    last_success = status.last_success_time
+    if condition is None or condition.status != "True" or last_success is None or end is None:
         return wake
-    if current.now < end:
+    if context.now < end:
         return end if wake is None else min(wake, end)
-    message = f"the last success was at {success:%Y-%m-%d %H:%M} UTC"
-    current.set_condition(kind.condition, "False", "Overdue", message)
-    current.report(f"{kind.event}Overdue", message, warning=True)
+    message = f"the last success was at {last_success:%Y-%m-%d %H:%M} UTC"
+    context.set_condition(kind.condition, "False", "Overdue", message)
+    context.report(f"{kind.event}Overdue", message, warning=True)
     return wake

@@ -1,14 +1,14 @@
-"""The kinds of scheduled work beside the backups.
+"""The kinds of scheduled maintenance: scrub, drill, prune and copy.
 
-Each kind is a row of `UPKEEP`. To add one:
+Each kind is a row of `MAINTENANCE_KINDS`. To add one:
 
-1. `spec.backup.<field>`: a part with the properties of `UpkeepSpec` (`core.documents.backup`), and a field
-   `<field>: UpkeepStatus` in `BackupStatus`.
-2. `core.catalog.names.Task`: its name, and `core.run.tasks`: the command that carries it out, a row of
+1. Add `spec.backup.<field>` (`core.documents.backup`) with the properties of `MaintenanceSpec`, and a field
+   of the same name in `BackupStatus`.
+2. Add its name to `core.catalog.names.Task`, its command to `core.run.tasks`, and a row to
    `executor.tasks.table`.
-3. A row in `UPKEEP`.
+3. Add a row to `MAINTENANCE_KINDS`.
 
-The managers, the metrics, the condition, the events and the CRD follow.
+The managers, the metrics, the condition, the events and the CRD are derived from these.
 """
 
 from __future__ import annotations
@@ -26,70 +26,71 @@ from bao_backup.core.documents.status import BackupStatus, TargetStatus, UpkeepS
 
 
 class UpkeepSpec(Protocol):
-    """The document's settings for one kind."""
+    """The document's settings for one kind of maintenance."""
 
     @property
     def schedule(self) -> str:
-        """When it is due. Empty: by the number of backups."""
+        """The schedule expression; empty if runs are triggered by the number of backups."""
         ...
 
     @property
     def every_successful_backups(self) -> int:
-        """After how many backups it is due. 0: by its schedule."""
+        """The number of backups between runs; 0 if runs follow the schedule."""
         ...
 
     @property
     def valid_for(self) -> timedelta | None:
-        """How long one success speaks for the backups. None: until the second slot after it."""
+        """How long a success stays valid. None means until the second slot after it."""
         ...
 
 
 class Upkeep(NamedTuple):
-    """One kind of scheduled work."""
+    """One kind of scheduled maintenance."""
 
     task: Task
     spec: Callable[[BackupSpec], UpkeepSpec | None]
     #: The field of `BackupStatus`.
     field: str
-    #: The condition: "True" while the last success speaks for the backups.
+    #: The type of the condition that is "True" while the last success is valid.
     condition: str
-    #: The first part of events' reasons: "Scrub" gives ScrubStarted, ScrubCompleted and ScrubFailed.
+    #: The prefix of event reasons: "Scrub" gives ScrubStarted, ScrubCompleted and ScrubFailed.
     event: str
-    #: The first part of the metrics' names.
+    #: The prefix of metric names.
     metric: str
-    #: One of `secondaryTargets`; empty for the others.
+    #: The name of one of `secondaryTargets`, or empty.
     target: str = ""
 
     @property
     def words(self) -> str:
-        """Its name for people: "scrub", or "copy to the target offsite"."""
-        where = "to" if self.task is Task.COPY else "of"
-        return f"{self.task} {where} the target {self.target}" if self.target else str(self.task)
+        """The name in messages, such as "scrub" or "copy to the target offsite"."""
+        preposition = "to" if self.task is Task.COPY else "of"
+        return f"{self.task} {preposition} the target {self.target}" if self.target else str(self.task)
 
     def at(self, target: str) -> Upkeep:
-        """The same work on a secondary target. Its condition has the target's name behind it."""
+        """Return this kind for a secondary target, whose name is appended to the condition type."""
         spec = partial(_spec_at, self.task, target)
         return self._replace(target=target, spec=spec, condition=f"{self.condition}-{target}")
 
     def status_in(self, status: BackupStatus) -> UpkeepStatus | None:
-        """Its part of the status."""
-        found: UpkeepStatus | None = getattr(self._holder(status), self.field)
-        return found
+        """Return this kind's part of the cluster's status."""
+        kind_status: UpkeepStatus | None = getattr(self._holder(status), self.field)
+        return kind_status
 
     def put_into(self, status: BackupStatus, own: UpkeepStatus | None) -> BackupStatus:
-        """The status with this as its part."""
-        holder = replace(self._holder(status), **{self.field: own})
-        if isinstance(holder, BackupStatus):
-            return holder
-        others = [each for each in status.secondary_targets if each.name != self.target]
-        kept = others if holder == TargetStatus(name=self.target) else [*others, holder]
-        return replace(status, secondary_targets=tuple(sorted(kept, key=lambda each: each.name)))
+        """Return a copy of `status` with this kind's part replaced by `kind_status`."""
+        parent = replace(self._holder(status), **{self.field: own})
+        if isinstance(parent, BackupStatus):
+            return parent
+        other_targets = [target for target in status.secondary_targets if target.name != self.target]
+        targets = other_targets if parent == TargetStatus(name=self.target) else [*other_targets, parent]
+        return replace(status, secondary_targets=tuple(sorted(targets, key=lambda target: target.name)))
 
     def _holder(self, status: BackupStatus) -> BackupStatus | TargetStatus:
+        """Return the struct that has this kind's field: the cluster's status, or its target's."""
         if not self.target:
             return status
-        own = (each for each in status.secondary_targets if each.name == self.target)
-        return next(own, TargetStatus(name=self.target))
+        matches = (target for target in status.secondary_targets if target.name == self.target)
+        return next(matches, TargetStatus(name=self.target))
 
 
 UPKEEP = (
@@ -103,7 +104,7 @@ UPKEEP = (
     ),
     Upkeep(
         task=Task.DRILL,
-        # Without `server` it is the existing operator's, which carries it out by itself.
+        # A `restoreTest` without `server` is run by the OpenBao operator itself.
         spec=lambda backup: (
             backup.restore_test if backup.restore_test and backup.restore_test.server else None
         ),
@@ -132,7 +133,7 @@ UPKEEP = (
 
 
 class _Copy(NamedTuple):
-    """When a copy is due. One that follows every backup is expected by the backups' schedule."""
+    """The `MaintenanceSpec` of a copy. A copy after every backup is expected on the backup schedule."""
 
     schedule: str
     every_successful_backups: int = 1
@@ -140,20 +141,21 @@ class _Copy(NamedTuple):
 
 
 def _spec_at(task: Task, target: str, backup: BackupSpec) -> UpkeepSpec | None:
-    own = next((each for each in backup.secondary_targets if each.name == target), None)
-    if own is None:
+    secondary = next((entry for entry in backup.secondary_targets if entry.name == target), None)
+    if secondary is None:
         return None
     if task is Task.COPY:
-        return _Copy(own.schedule, 0) if own.schedule else _Copy(backup.schedule)
-    return own.prune if task is Task.PRUNE else backup.scrub
+        return _Copy(secondary.schedule, 0) if secondary.schedule else _Copy(backup.schedule)
+    return secondary.prune if task is Task.PRUNE else backup.scrub
 
 
-#: What a secondary target gets. Drills restore from the primary one.
+#: The kinds that apply to secondary targets. Drills only restore from the primary target.
 OF_TARGETS = tuple(kind for kind in UPKEEP if kind.task is not Task.DRILL)
 
 
 def kinds_of(backup: BackupSpec | None, status: BackupStatus) -> tuple[Upkeep, ...]:
-    """The rows of `UPKEEP`, and the work on each secondary target that the document or the status has."""
-    wanted = [each.name for each in backup.secondary_targets] if backup else []
-    names = dict.fromkeys((*wanted, *(each.name for each in status.secondary_targets)))
+    """Return `MAINTENANCE_KINDS`, plus the kinds for each secondary target in the spec or the status."""
+    spec_names = [target.name for target in backup.secondary_targets] if backup else []
+    status_names = [target.name for target in status.secondary_targets]
+    names = dict.fromkeys(spec_names + status_names)
     return (*UPKEEP, *(kind.at(name) for name in names for kind in OF_TARGETS))

@@ -1,8 +1,8 @@
-"""Decides when scheduled work that failed is repeated before its next slot.
+"""Decides when failed maintenance is retried before its next slot.
 
-What a person repairs or checks by hand only prompts the repeat, and the repeat's result ends the finding:
+A manual repair or check only triggers the retry; it is the retry's result that resolves the finding, because
 a drill on a laptop may use another server, and no canaries. Scrubs and drills are expensive, so a scheduled
-backup alone repeats neither.
+backup alone retries neither.
 """
 
 from __future__ import annotations
@@ -23,68 +23,72 @@ from bao_backup.core.run.repairs import DAMAGED_OR_LOST, misses_damage
 from bao_backup.core.targets.emptied import is_primary_emptied
 
 
-def repeat_after_backup(current: Round, attempt: Attempt, result: Result) -> None:
-    """Make failed work due again: all of it after `trigger`, else the work whose cause seems to be gone."""
-    for kind in kinds_of(None, current.status):
+def repeat_after_backup(context: Round, attempt: Attempt, result: Result) -> None:
+    """Mark failed maintenance for a retry after a successful backup.
+
+    A manual backup retries every failed kind. Other backups retry only those whose cause seems to be fixed.
+    """
+    for kind in kinds_of(None, context.status):
         if attempt.trigger is Trigger.MANUAL:
-            # Only a copy finds out that a hold in its target was accepted.
-            held = kind.task is Task.COPY and has_hold(current, kind.target or COPY)
-            due = held or bool(_failure_of(current, kind))
+            # Only a copy can detect that a hold in its target was accepted.
+            is_held = kind.task is Task.COPY and has_hold(context, kind.target or COPY)
+            is_due = is_held or bool(_failure_of(context, kind))
         else:
-            checked = not attempt.target and _has_passed_since(current, kind, result)
-            due = checked or _is_repaired(current, kind, attempt.target, result)
-        if due:
-            _make_due(current, kind)
+            has_passed = not attempt.target and _has_passed_since(context, kind, result)
+            is_due = has_passed or _is_repaired(context, kind, attempt.target, result)
+        if is_due:
+            _make_due(context, kind)
 
 
-def repeat_after_copy(current: Round, target: str, result: Result) -> None:
-    """Make the scrub of a secondary target due again if the copy left no damage there."""
-    for kind in kinds_of(None, current.status):
-        if target and _is_repaired(current, kind, target, result):
-            _make_due(current, kind)
+def repeat_after_copy(context: Round, target: str, result: Result) -> None:
+    """Mark a secondary target's failed scrub for a retry if the copy left no damage in that target."""
+    for kind in kinds_of(None, context.status):
+        if target and _is_repaired(context, kind, target, result):
+            _make_due(context, kind)
 
 
-def failure_stands(current: Round, kind: Upkeep, result: Result) -> bool:
-    """Whether the work has passed without showing that its last failure is over."""
-    failure = _failure_of(current, kind)
+def failure_stands(context: Round, kind: Upkeep, result: Result) -> bool:
+    """Return whether a successful run is not enough to show that the previous failure is resolved."""
+    failure = _failure_of(context, kind)
     if kind.task is Task.SCRUB and (result.stored, result.damaged) == (0, 0):
         return failure not in {"", "Overdue"}
-    return failure in DAMAGED_OR_LOST and misses_damage(result, emptied=_reads_emptied(current, kind))
+    return failure in DAMAGED_OR_LOST and misses_damage(result, emptied=_reads_emptied(context, kind))
 
 
-def _failure_of(current: Round, kind: Upkeep) -> str:
-    """The reason of the work's condition, if that is false. Otherwise empty."""
-    condition = current.status.condition(kind.condition)
+def _failure_of(context: Round, kind: Upkeep) -> str:
+    """Return the reason of the kind's condition if it is False, else an empty string."""
+    condition = context.status.condition(kind.condition)
     return condition.reason if condition is not None and condition.status == "False" else ""
 
 
-def _is_repaired(current: Round, kind: Upkeep, listed: str, result: Result) -> bool:
-    """Whether the work found damage in the target that this run `listed`, and none is left there."""
-    reads = "" if kind.task is Task.COPY else kind.target
-    clean = reads == listed and result.damaged == 0 and not _reads_emptied(current, kind)
-    return clean and _failure_of(current, kind) in DAMAGED_OR_LOST
+def _is_repaired(context: Round, kind: Upkeep, listed: str, result: Result) -> bool:
+    """Return whether the kind failed on damage in `listed_target`, and `result` shows that none is left."""
+    source_target = "" if kind.task is Task.COPY else kind.target
+    is_clean = source_target == listed and result.damaged == 0 and not _reads_emptied(context, kind)
+    return is_clean and _failure_of(context, kind) in DAMAGED_OR_LOST
 
 
-def _reads_emptied(current: Round, kind: Upkeep) -> bool:
-    """Whether the work scrubs or copies the primary target, and that has lost its earlier backups."""
+def _reads_emptied(context: Round, kind: Upkeep) -> bool:
+    """Return whether the kind scrubs or copies a primary target that has lost its earlier backups."""
     reads_primary = kind.task is Task.COPY or (kind.task is Task.SCRUB and not kind.target)
-    return reads_primary and is_primary_emptied(current.status.holdings)
+    return reads_primary and is_primary_emptied(context.status.holdings)
 
 
-def _has_passed_since(current: Round, kind: Upkeep, result: Result) -> bool:
-    """Whether somebody else's drill or reading has passed in the primary target since the work failed."""
-    failure, last = _failure_of(current, kind), (kind.status_in(current.status) or UpkeepStatus()).last
-    if kind.target or not failure or last is None:
+def _has_passed_since(context: Round, kind: Upkeep, result: Result) -> bool:
+    """Return whether an external drill or verification of the primary passed after the kind failed."""
+    failure = _failure_of(context, kind)
+    last_run = (kind.status_in(context.status) or UpkeepStatus()).last
+    if kind.target or not failure or last_run is None:
         return False
-    passed: datetime | None = None
+    passed_at: datetime | None = None
     if kind.task is Task.DRILL:
-        passed = result.last_drilled
+        passed_at = result.last_drilled
     elif kind.task is Task.SCRUB and failure not in DAMAGED_OR_LOST:
-        passed = result.last_verified
-    # With `verify: Full`, each backup reports its own reading.
-    return passed is not None and last.finished_at < passed <= result.started
+        passed_at = result.last_verified
+    # The upper bound excludes the backup's own verification with `verify: Full`.
+    return passed_at is not None and last_run.finished_at < passed_at <= result.started
 
 
-def _make_due(current: Round, kind: Upkeep) -> None:
-    if (status := kind.status_in(current.status)) is not None:
-        current.status = kind.put_into(current.status, replace(status, repeat_due=True))
+def _make_due(context: Round, kind: Upkeep) -> None:
+    if (status := kind.status_in(context.status)) is not None:
+        context.status = kind.put_into(context.status, replace(status, repeat_due=True))

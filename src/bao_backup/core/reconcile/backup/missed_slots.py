@@ -1,4 +1,4 @@
-"""Follows the schedule: since when its slots count, and which of them were missed."""
+"""Tracks changes of the schedule, and records missed slots as failures."""
 
 from __future__ import annotations
 
@@ -23,93 +23,108 @@ from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_failure
 from bao_backup.core.schedule.cron import Schedule
 
-#: So many missed slots are counted at once, at most.
+#: The maximum number of missed slots that are counted in one step.
 MOST_COUNTED = 1000
 
 
-def follow_schedule(current: Round, backup: BackupSpec) -> None:
-    """Count slots from the moment that a schedule is first seen, changed or resumed.
+def follow_schedule(context: Round, backup: BackupSpec) -> None:
+    """Record when the schedule is first seen, changed or resumed. Slots count from that time.
 
-    A slot that is open when the schedule changes is missed.
+    A slot that is still pending when the schedule changes is missed.
     """
-    if current.status.first_seen is None or current.status.first_seen > current.now:
-        current.change(first_seen=current.now.replace(microsecond=0))
-    stopped = schedule_stopped(current.observed)
-    _set_suspended(current, stopped=stopped)
+    if context.status.first_seen is None or context.status.first_seen > context.now:
+        context.change(first_seen=context.now.replace(microsecond=0))
+    stopped = schedule_stopped(context.observed)
+    _set_suspended(context, stopped=stopped)
     if stopped:
-        current.change(schedule=None)
+        context.change(schedule=None)
         return
-    seen = current.status.schedule
-    if seen is None or (seen.expression, seen.time_zone) != (backup.schedule, backup.time_zone):
-        if seen is not None:
-            _leave(current, seen, backup)
-        started = ObservedSchedule(expression=backup.schedule, time_zone=backup.time_zone, since=current.now)
-        current.change(schedule=started)
+    previous = context.status.schedule
+    if previous is None or (previous.expression, previous.time_zone) != (backup.schedule, backup.time_zone):
+        if previous is not None:
+            _leave(context, previous, backup)
+        new_schedule = ObservedSchedule(
+            expression=backup.schedule, time_zone=backup.time_zone, since=context.now
+        )
+        context.change(schedule=new_schedule)
 
 
-def record_missed(current: Round, schedule: Schedule) -> None:
-    """Count the slots that no run could start for: a backup that was not made is a failure."""
-    since, newest = handled_until(current.status), newest_slot(schedule, current.status, current.now)
+def record_missed(context: Round, schedule: Schedule) -> None:
+    """Record a failure for each slot that passed without a run."""
+    since = handled_until(context.status)
+    newest = newest_slot(schedule, context.status, context.now)
     if since is None or newest is None:
         return
-    slot: datetime | None = newest
-    if current.now < deadline_of_slot(current.document, newest):
-        slot = schedule.latest_between(since, newest - timedelta(microseconds=1))
-    if slot is not None:
-        _miss(current, schedule, slot, "SlotMissed", "no manager was able to start a run")
+    last_missed: datetime | None = newest
+    if context.now < deadline_of_slot(context.document, newest):
+        last_missed = schedule.latest_between(since, newest - timedelta(microseconds=1))
+    if last_missed is not None:
+        _miss(context, schedule, last_missed, "SlotMissed", "no manager was able to start a run")
 
 
-def mark_handled(current: Round, slot: datetime) -> None:
-    """Write down that the slot was attempted or missed.
+def mark_handled(context: Round, slot: datetime) -> None:
+    """Record that the slot was attempted or missed.
 
-    The time up to which slots were handled before is kept, too: where the clock turns out to have been
-    ahead, slots are counted from there.
+    The previously handled time is kept in `schedule.since`: if the clock turns out to have been ahead, slots
+    are counted from there.
     """
-    before, schedule = handled_until(current.observed.status), current.status.schedule
-    if schedule is not None and before is not None and schedule.since < before < slot:
-        current.change(schedule=replace(schedule, since=before))
-    current.change(last_attempt_scheduled_time=slot)
+    last_handled = handled_until(context.observed.status)
+    schedule = context.status.schedule
+    if schedule is not None and last_handled is not None and schedule.since < last_handled < slot:
+        context.change(schedule=replace(schedule, since=last_handled))
+    context.change(last_attempt_scheduled_time=slot)
 
 
-def _leave(current: Round, seen: ObservedSchedule, backup: BackupSpec) -> None:
-    observed = current.observed
+def _leave(context: Round, seen: ObservedSchedule, backup: BackupSpec) -> None:
+    """Record the unhandled slots of a schedule that is being replaced as missed."""
+    observed = context.observed
     identity = observed.document.identity if observed.document else observed.uid
     try:
-        old = Schedule.parse(seen.expression, seen.time_zone, backup.jitter_seconds, identity)
+        old_schedule = Schedule.parse(seen.expression, seen.time_zone, backup.jitter_seconds, identity)
     except ConfigurationError:  # its time zone is no longer in the database: its slots are unknown
         return
-    slot = newest_slot(old, current.status, current.now)
+    slot = newest_slot(old_schedule, context.status, context.now)
     if slot is not None:
-        _miss(current, old, slot, "ScheduleChanged", "the schedule changed before a run could start")
+        _miss(context, old_schedule, slot, "ScheduleChanged", "the schedule changed before a run could start")
 
 
-def _miss(current: Round, schedule: Schedule, slot: datetime, reason: str, why: str) -> None:
-    """Count the slots up to this one as failures, with the reason why the last one waited if it is known."""
-    since = handled_until(current.status) or slot
+def _miss(context: Round, schedule: Schedule, slot: datetime, reason: str, why: str) -> None:
+    """Record the unhandled slots up to and including `slot` as missed.
+
+    If the status shows why the last one was blocked, that overrides `reason` and `detail`.
+    """
+    since = handled_until(context.status) or slot
     count = schedule.count_between(since, slot, MOST_COUNTED)
-    waiting, ready = current.status.waiting, current.status.condition("BackupReady")
+    waiting = context.status.waiting
+    ready = context.status.condition("BackupReady")
     if waiting is not None and (waiting.slot == slot or waiting.trigger is not Trigger.SCHEDULED):
-        reason, why = _why_it_waits(current, waiting)
+        reason, why = _why_it_waits(context, waiting)
     elif ready is not None and ready.reason == "InvalidDocument":
-        reason, why = ready.reason, ready.message
-    which = f"the slot {_time(slot)} was missed"
+        reason = ready.reason
+        why = ready.message
+    summary = f"the slot {_time(slot)} was missed"
     if count > 1:
-        more = " or more" if count == MOST_COUNTED else ""
-        which = f"{count}{more} slots from {_time(schedule.next_after(since))} to {_time(slot)} were missed"
-    message = f"{which}: {why}"
-    record_failure(current, PastSlot(slot, SlotState.MISSED, count), reason, message, slots=count)
-    mark_handled(current, slot)
-    current.change(waiting=None)
-    current.report("BackupMissed", message, warning=True)
+        or_more = " or more" if count == MOST_COUNTED else ""
+        summary = (
+            f"{count}{or_more} slots from {_time(schedule.next_after(since))} to {_time(slot)} were missed"
+        )
+    message = f"{summary}: {why}"
+    record_failure(context, PastSlot(slot, SlotState.MISSED, count), reason, message, slots=count)
+    mark_handled(context, slot)
+    context.change(waiting=None)
+    context.report("BackupMissed", message, warning=True)
 
 
-def _why_it_waits(current: Round, waiting: WaitingSlot) -> tuple[str, str]:
-    """The reason and the message of a slot that waited. The answer of an earlier probe may be outdated."""
-    health = current.observed.health
-    if not (current.observed.can_probe_health and is_of_server(waiting.reason)):
+def _why_it_waits(context: Round, waiting: WaitingSlot) -> tuple[str, str]:
+    """Return the reason and message for a slot that was blocked.
+
+    If the server was the cause, it is probed again, since the earlier result may be stale.
+    """
+    health = context.observed.health
+    if not (context.observed.can_probe_health and is_of_server(waiting.reason)):
         return waiting.reason, waiting.message
     if health is None:
-        current.act(ProbeHealth())  # this decision is made again, with the answer
+        context.act(ProbeHealth())  # `decide` runs again with the result
         return waiting.reason, waiting.message
     if health.ready:
         return "SlotMissed", f"the server is ready now, but was not at the last probe ({waiting.reason})"
@@ -120,12 +135,12 @@ def _time(slot: datetime) -> str:
     return f"{slot:%Y-%m-%dT%H:%M:%SZ}"
 
 
-def _set_suspended(current: Round, *, stopped: bool) -> None:
-    if not stopped and current.status.condition("Suspended") is None:
+def _set_suspended(context: Round, *, stopped: bool) -> None:
+    if not stopped and context.status.condition("Suspended") is None:
         return
     if stopped:
-        paused = current.document is not None and current.document.spec.paused
+        paused = context.document is not None and context.document.spec.paused
         reason = "Paused" if paused else "Suspended"
-        current.set_condition("Suspended", "True", reason, "scheduled backups are skipped until resumed")
+        context.set_condition("Suspended", "True", reason, "scheduled backups are skipped until resumed")
     else:
-        current.set_condition("Suspended", "False", "Scheduled", "the schedule is active")
+        context.set_condition("Suspended", "False", "Scheduled", "the schedule is active")

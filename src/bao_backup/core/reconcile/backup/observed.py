@@ -25,46 +25,46 @@ class RunState(StrEnum):
 
 
 class Gate(StrEnum):
-    """What is known of the gate of a request (`core.run.request`)."""
+    """The state of a request's gate (see `core.run.request`)."""
 
-    #: It waits right now, or the request has no gate.
+    #: The gate is waiting right now, or the request has no gate.
     WAITS = "Waits"
-    #: It gave no sign of life since the last decision.
+    #: The gate has sent no heartbeat since the last decision.
     SILENT = "Silent"
     ENDED = "Ended"
 
 
 class Blocked(Value, frozen=True, kw_only=True):
-    """Why no run starts now."""
+    """The reason why a run cannot start now."""
 
     reason: str
     message: str
 
 
 class Run(Value, frozen=True, kw_only=True):
-    """One attempt to fill a slot, as its Job or child process shows it."""
+    """The observed state of a run's Job or child process."""
 
     name: str
     state: RunState
-    #: Whether this program started it; False for the existing operator's.
+    #: Whether bao-backup started it; False for runs of the OpenBao operator.
     ours: bool = True
-    #: The result of its executor, or the runtime's own where there is none (`NoResult`).
+    #: The executor's result, or one that the runtime built if the executor left none (`NoResult`).
     result: Result | None = None
-    #: A Job's uid, which tells it from a later one of this name; empty elsewhere.
+    #: The Job's uid, which distinguishes it from a later Job of the same name; empty outside Kubernetes.
     uid: str = ""
-    #: Whether it was created suspended, and has not begun. Only runs of restores are held.
+    #: Whether it was created suspended and has not been released. Only restore runs are held.
     held: bool = False
-    #: Whether somebody suspended a released restore. It does not end by itself.
+    #: Whether a restore run was suspended externally after its release. It will not finish on its own.
     suspended: bool = False
-    #: Why the pod of an unfinished run does not start, if Kubernetes knows. That may still change.
+    #: Why the pod of an unfinished run cannot start, if Kubernetes reports it. May be transient.
     cannot_start: Blocked | None = None
 
 
 class Health(Value, frozen=True, kw_only=True):
-    """The answer to a probe of the server."""
+    """The result of a health probe of the server."""
 
     ready: bool
-    #: A reason for machines, and the words for people, when not ready.
+    #: A machine-readable reason and a human-readable message, if not ready.
     reason: str = ""
     message: str = ""
 
@@ -77,12 +77,12 @@ class UnfinishedRestore(Value, frozen=True, kw_only=True):
 
 
 class Observed(Value, frozen=True, kw_only=True):
-    """All that `decide` needs, besides the time."""
+    """The observed state of a cluster: all input to `decide` except the time."""
 
     namespace: str
     name: str
     uid: str
-    #: A random text for keys, if the uid is only a public name.
+    #: A random salt for backup keys, used if the uid is only a public name.
     secret: str = ""
     generation: int = 0
     #: None when the document is not valid; `problems` has the reasons.
@@ -92,32 +92,32 @@ class Observed(Value, frozen=True, kw_only=True):
     not_allowed: tuple[str, ...] = ()
     status: BackupStatus = BackupStatus()
     lock: OperationLock | None = None
-    #: The restores of this cluster without an end in their status, except those that were deleted before
-    #: they had a run. None where the CRD of restores is not installed.
+    #: The cluster's restores whose status is not final, except those that were deleted before they had a run.
+    #: None if the restore CRD is not installed.
     restores: tuple[UnfinishedRestore, ...] | None = None
-    #: Backups of any manager, until they are deleted.
+    #: Backup runs of any manager, until they are deleted.
     runs: tuple[Run, ...] = ()
-    #: Restores' runs of any manager, until they are deleted; their documents may not exist any more.
+    #: Restore runs of any manager, until they are deleted. Their documents may no longer exist.
     restore_runs: tuple[Run, ...] = ()
-    #: Runs beside backups and restores (`core.catalog.names.Task`), until they are deleted. None blocks.
+    #: Check and maintenance runs (`core.catalog.names.Task`), until they are deleted. They block nothing.
     task_runs: tuple[Run, ...] = ()
     #: The value of a request for a manual run; empty when there is none.
     trigger: str = ""
     gate: Gate = Gate.WAITS
-    #: Whether the runtime cannot clear that request. It counts once, and only a new value asks again.
+    #: Whether the runtime cannot clear `trigger`. It then counts once; a new run needs a new value.
     trigger_stays: bool = False
-    #: The request in the other group's annotation. It counts even while `trigger` stays.
+    #: The request in the other API group's annotation. It counts even while `trigger` cannot be cleared.
     second_trigger: str = ""
-    #: Whether the runtime can probe the server; `health` is None until it did.
+    #: Whether the runtime can probe the server. `health` is None until it has.
     can_probe_health: bool = False
     health: Health | None = None
-    #: Whether the limit on runs at once admits a run of this cluster.
+    #: Whether the concurrency limit allows a run of this cluster.
     room: bool = True
-    #: Whether scheduled work beside the backups may start: a single machine does one at a time.
+    #: Whether maintenance may start. A single machine runs one maintenance task at a time.
     upkeep_room: bool = True
-    #: Whether the manager is about to end: then it records the ends of runs, and starts none.
+    #: Whether the manager is shutting down. It then records finished runs, but starts none.
     stopping: bool = False
-    #: Whether the namespace is being deleted: then nothing can be created in it.
+    #: Whether the namespace is being deleted, so that nothing can be created in it.
     terminating: bool = False
     #: Why the last start of the current attempt's run failed. It is retried.
     start_error: Blocked | None = None
@@ -125,17 +125,17 @@ class Observed(Value, frozen=True, kw_only=True):
     @property
     def restore(self) -> str:
         """The name of the oldest unfinished restore; empty when there is none."""
-        first = min(self.restores or (), key=lambda restore: (restore.created, restore.name), default=None)
-        return first.name if first is not None else ""
+        oldest = min(self.restores or (), key=lambda restore: (restore.created, restore.name), default=None)
+        return oldest.name if oldest is not None else ""
 
     @property
     def unfinished_restore_run(self) -> str:
-        """The name of an unfinished run of a restore. Empty if there is none."""
+        """The name of an unfinished restore run; empty if there is none."""
         return next((run.name for run in self.restore_runs if run.state is RunState.UNFINISHED), "")
 
 
 class StartTask(Value, frozen=True, kw_only=True, tag=True):
-    """Start the task's run of that name, unless it exists already."""
+    """Start the named check or maintenance run, unless it already exists."""
 
     name: str
     #: As in `StartRun`.
@@ -159,11 +159,11 @@ class ClearTrigger(Value, frozen=True, kw_only=True, tag=True):
 
 
 class ProbeHealth(Value, frozen=True, kw_only=True, tag=True):
-    """Probe the server, and decide again with the answer."""
+    """Probe the server, and decide again with the result."""
 
 
 class RecordEvent(Value, frozen=True, kw_only=True, tag=True):
-    """Record an event for people."""
+    """Record an event for users."""
 
     reason: str
     message: str
@@ -181,14 +181,14 @@ class Decision(Value, Generic[S, A], frozen=True, kw_only=True):
     """
 
     status: S
-    #: The cluster's operation lock as it shall be; unchanged where another holder has it.
+    #: The desired operation lock of the cluster; unchanged if another holder has it.
     lock: OperationLock | None
-    #: Reported once the status is written, also where the lock cannot be written.
+    #: Recorded once the status is written, even if the lock cannot be written.
     events: tuple[RecordEvent, ...] = ()
     actions: tuple[A, ...] = ()
-    #: When to reconcile again without a change. None: only after a change.
+    #: When to reconcile again if nothing changes. None means only after a change.
     wake: datetime | None = None
 
 
-#: What `decide` returns.
+#: The return type of `decide`.
 BackupDecision = Decision[BackupStatus, Action]

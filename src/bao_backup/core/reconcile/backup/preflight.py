@@ -1,8 +1,7 @@
-"""The checks before a run starts: the server is healthy and stable, and nothing else works on it.
+"""The checks before a run starts: the server is healthy and stable, and no other operation is active.
 
-Tells from a document whether the OpenBao operator has stopped the work on its cluster.
-
-The operation lock of a cluster, when a restore holds or needs it.
+Restores share two parts: detecting from the document that the OpenBao operator has halted work on the
+cluster, and finding out whether a restore holds the operation lock.
 """
 
 from __future__ import annotations
@@ -19,26 +18,26 @@ from bao_backup.core.errors.configuration import Problem
 from bao_backup.core.errors.server import LeaderError
 from bao_backup.core.reconcile.backup.observed import Blocked, Observed, RunState
 
-#: The reason of a slot that waits for the manager's limit on runs at once.
+#: The reason of a slot that is blocked by the manager's concurrency limit.
 TOO_MANY_RUNS = "TooManyRuns"
-#: Reasons to wait that pass by themselves. A slot that is missed for one of them counts as failed.
+#: Blocking reasons that resolve on their own. A slot that is missed for one of them still counts as failed.
 ROUTINE = frozenset(
     {"BackupRunning", TOO_MANY_RUNS, "ManagerStopping", "UpgradeInProgress", "RestoreInProgress"}
 )
-#: Reasons to wait that are findings about the document.
+#: Blocking reasons that are reported as findings about the document.
 _OF_THE_DOCUMENT = frozenset({"InvalidDocument", "NotConfigured", "AuthenticationRequired", "Paused"})
 #: The server is probed only when everything else allows a run.
 HEALTH_UNKNOWN = Blocked(reason="HealthUnknown", message="the server has not been probed yet")
 
-#: The annotation that stays after a restore until an administrator has accepted its outcome.
+#: The annotation that remains after a restore until an administrator has accepted its outcome.
 RESTORE_HOLD = "restore-hold"
 
-#: The prefix of the holder. The name of the restore's document follows.
+#: The lock holder of a restore is this prefix, followed by the name of its document.
 _RESTORE_HOLDER = "openbaorestore/"
 
 
 def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
-    """The first reason why no run may start; None when one may.
+    """Return the first reason why a run may not start, or None if it may.
 
     `trigger` matters for `suspend` only: it stops the schedule, not manual runs.
     """
@@ -54,7 +53,10 @@ def preflight(observed: Observed, trigger: Trigger) -> Blocked | None:
 
 
 def obstacle_of(status: BackupStatus) -> Condition | None:
-    """What kept a due backup from starting, until a backup ends: the condition `BackupReady`."""
+    """Return the `BackupReady` condition if it shows that a due backup was blocked from starting.
+
+    It shows that until a backup finishes. Failures, routine waits and document problems do not count.
+    """
     ready = status.condition("BackupReady")
     if ready is None or ready.status != "False" or status.consecutive_failures:
         return None
@@ -62,7 +64,10 @@ def obstacle_of(status: BackupStatus) -> Condition | None:
 
 
 def is_of_server(reason: str) -> bool:
-    """Whether the reason says that no leader was found. No watch tells a manager when that changes."""
+    """Return whether the reason means that no leader was found.
+
+    No watch notifies the manager when that changes.
+    """
     return issubclass(error_type_of(reason), LeaderError)
 
 
@@ -145,12 +150,15 @@ def _server_ready(observed: Observed) -> Blocked | None:
 
 
 def describe_problems(problems: Iterable[Problem]) -> str:
-    """All problems of a document, on one line."""
+    """Format the problems of a document on one line."""
     return "; ".join(f"{problem.path}: {problem.expected}" for problem in problems)
 
 
 def restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
-    """The hold after a restore. It stops everything: the server may have the wrong data."""
+    """Return a `Blocked` if the document has the restore hold annotation.
+
+    The hold stops all runs, because the server may have the wrong data.
+    """
     key = annotation_key(document.metadata.annotations, RESTORE_HOLD) if document else ""
     if not key:
         return None
@@ -159,13 +167,16 @@ def restore_hold(document: OpenBaoCluster | None) -> Blocked | None:
 
 
 def operation_in_status(document: OpenBaoCluster | None, *, of: str = "") -> Blocked | None:
-    """The operation that the status shows. `of` follows the field's name in the message."""
+    """Return a `Blocked` if the OpenBao operator's status shows a break-glass halt, upgrade or restore.
+
+    `field_suffix` is appended to the field's name in the message.
+    """
     if document is None:
         return None
     status = document.status
-    halt = status.break_glass if isinstance(status.break_glass, Mapping) else {}
-    acknowledged = bool(halt.get("nonce")) and halt["nonce"] == document.spec.break_glass_ack
-    if halt.get("active") is True and not acknowledged:
+    break_glass = status.break_glass if isinstance(status.break_glass, Mapping) else {}
+    acknowledged = bool(break_glass.get("nonce")) and break_glass["nonce"] == document.spec.break_glass_ack
+    if break_glass.get("active") is True and not acknowledged:
         message = f"status.breakGlass{of} is active: follow its steps, and set spec.breakGlassAck"
         return Blocked(reason="BreakGlass", message=message)
     if status.upgrade is not None:
@@ -181,27 +192,27 @@ def operation_in_status(document: OpenBaoCluster | None, *, of: str = "") -> Blo
 
 
 def restore_holder(restore: str) -> str:
-    """The holder of a lock that the restore of this name takes."""
+    """Return the lock holder name for the named restore."""
     return _RESTORE_HOLDER + restore
 
 
 def restore_holding(lock: OperationLock | None) -> str:
-    """The name of the restore that holds the lock. Empty if none does."""
+    """Return the name of the restore that holds the lock; empty if none does."""
     if lock is None or not lock.holder.startswith(_RESTORE_HOLDER):
         return ""
     return lock.holder.removeprefix(_RESTORE_HOLDER)
 
 
 def restore_run_unfinished(cluster: Observed, restore: str) -> bool:
-    """Whether a run of the restore of this name is under way, of any manager."""
+    """Return whether any manager has an unfinished run for the named restore."""
     name = restore_run_name(restore)
     return any(run.name == name and run.state is RunState.UNFINISHED for run in cluster.restore_runs)
 
 
 def lock_in_force(cluster: Observed) -> OperationLock | None:
-    """The lock. None if a restore without an unfinished document or run left it behind."""
-    restore = restore_holding(cluster.lock)
-    if not restore or cluster.restores is None:
+    """Return the cluster's lock, or None if it is stale: its restore has no unfinished document or run."""
+    restore_name = restore_holding(cluster.lock)
+    if not restore_name or cluster.restores is None:
         return cluster.lock
-    known = any(unfinished.name == restore for unfinished in cluster.restores)
-    return cluster.lock if known or restore_run_unfinished(cluster, restore) else None
+    has_document = any(unfinished.name == restore_name for unfinished in cluster.restores)
+    return cluster.lock if has_document or restore_run_unfinished(cluster, restore_name) else None

@@ -1,4 +1,4 @@
-"""One round of the manager for one cluster: what it sees, and what its decision has filled in so far."""
+"""The mutable state that the steps of one cluster's reconcile share."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ from bao_backup.core.reconcile.backup.preflight import ROUTINE, obstacle_of
 
 
 class Round:
-    """Collects the new status and the actions while the steps of a decision run, one after the other.
+    """Accumulates the new status and the actions while the steps of `decide` run.
 
     Attributes:
-        observed: the cluster, as it was at the beginning.
+        observed: the cluster's state at the start of the reconcile.
         now: the time of the decision.
         status: the status to write.
-        start_blocked: the run of the current attempt could not be started so far; `waiting` says why.
-        actions: what to do once the status is written, in order.
+        start_blocked: whether the current attempt's run has failed to start; `status.waiting` says why.
+        actions: the actions to execute, in order, once the status is written.
     """
 
     def __init__(self, observed: Observed, now: datetime) -> None:
@@ -34,36 +34,38 @@ class Round:
 
     @property
     def document(self) -> OpenBaoCluster | None:
-        """The valid document that is in force; None when there is none."""
+        """The valid document in effect, or None."""
         return self.observed.document
 
     @property
     def known_backup(self) -> str:
-        """The last good backup, if the target is still the folder that it was stored in; else empty.
+        """The key of the last good backup if the target is still the folder it was stored in; else empty.
 
-        A bucket that was emptied needs new backups; an empty folder may be a disk that is not mounted.
+        This applies only to folders: an emptied bucket needs new backups, but an empty folder may be an
+        unmounted disk.
         """
-        last, document = self.status.last_primary_backup or self.status.last_successful_backup, self.document
-        if last is None or not last.folder or document is None or document.spec.backup is None:
+        last_backup = self.status.last_primary_backup or self.status.last_successful_backup
+        document = self.document
+        if last_backup is None or not last_backup.folder or document is None or document.spec.backup is None:
             return ""
-        return last.key if last.folder == document.spec.backup.target.path else ""
+        return last_backup.key if last_backup.folder == document.spec.backup.target.path else ""
 
     def change(self, **fields: Any) -> None:
         """Replace these fields of the status."""
         self.status = replace(self.status, **fields)
 
     def act(self, *actions: Action) -> None:
-        """Add actions, after those that are there."""
+        """Append actions to the decision."""
         self.actions.extend(actions)
 
     def report(self, reason: str, message: str, *, warning: bool = False) -> None:
-        """Add an event."""
+        """Append an action that records an event."""
         self.act(RecordEvent(reason=reason, message=message, warning=warning))
 
     def set_condition(
         self, type_: str, status: str, reason: str, message: str, *, since: datetime | None = None
     ) -> None:
-        """Set a condition; `since` is when it became so, by default now."""
+        """Set a condition. `since` is its transition time, and defaults to now."""
         condition = Condition(
             type=type_,
             status=status,
@@ -75,19 +77,21 @@ class Round:
         self.status = with_condition(self.status, condition)
 
     def wait(self, slot: datetime, trigger: Trigger, blocked: Blocked) -> None:
-        """Write down that a slot or request waits, with one event for each new reason."""
-        old = self.status.waiting
+        """Record that a slot or request is blocked, with one event for each new reason."""
+        previous = self.status.waiting
         self.change(
             waiting=WaitingSlot(slot=slot, trigger=trigger, reason=blocked.reason, message=blocked.message)
         )
-        routine = blocked.reason in ROUTINE
-        # Waiting for its turn does not show that an earlier obstacle is gone.
-        if blocked.reason != "BackupRunning" and not (routine and obstacle_of(self.status)):
+        is_routine = blocked.reason in ROUTINE
+        # A routine wait must not hide an earlier blocker, which may still exist.
+        if blocked.reason != "BackupRunning" and not (is_routine and obstacle_of(self.status)):
             self.set_condition("BackupReady", "False", blocked.reason, blocked.message)
-        if old is None or (old.slot, old.reason) != (slot, blocked.reason):
-            self.report("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not routine)
+        if previous is None or (previous.slot, previous.reason) != (slot, blocked.reason):
+            self.report("BackupBlocked", f"{blocked.reason}: {blocked.message}", warning=not is_routine)
 
     def remove_condition(self, type_: str) -> None:
         """Remove the condition of this type, if there is one."""
         if self.status.condition(type_) is not None:
-            self.change(conditions=tuple(each for each in self.status.conditions if each.type != type_))
+            self.change(
+                conditions=tuple(condition for condition in self.status.conditions if condition.type != type_)
+            )

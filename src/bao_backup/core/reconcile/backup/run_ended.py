@@ -1,4 +1,4 @@
-"""Follows the run of the current attempt: it ended, it is lost, or it was never started."""
+"""Tracks the current attempt's run, which may have finished, been lost, or never started."""
 
 from __future__ import annotations
 
@@ -19,75 +19,78 @@ from bao_backup.core.reconcile.backup.round import Round
 from bao_backup.core.reconcile.backup.run_status import record_failed_run, record_failure, record_success
 from bao_backup.core.run.outcome import Outcome, Result
 
-#: A run may be missing for a moment after its start. So long after the start, and with its slot over,
-#: it is lost.
+#: A run may be missing briefly after its start. It is considered lost once this much time has passed and its
+#: slot has expired.
 LOST_AFTER = timedelta(minutes=5)
 
 
-def settle_runs(current: Round) -> None:
-    """Record how the run of the attempt ended, and delete all runs that ended."""
-    attempt = current.status.attempt
+def settle_runs(context: Round) -> None:
+    """Record the result of the current attempt's run, and delete the manager's finished runs."""
+    attempt = context.status.attempt
     if attempt is not None and attempt.under_way:
-        _follow(current, attempt)
-    attempt, deferred = current.status.attempt, current.status.deferred
+        _follow(context, attempt)
+    attempt = context.status.attempt
+    deferred = context.status.deferred
     if deferred is not None and attempt is not None and attempt.settled:
-        current.change(attempt=deferred, deferred=None)
-    for run in current.observed.runs:
+        context.change(attempt=deferred, deferred=None)
+    for run in context.observed.runs:
         if run.ours and run.state is RunState.FINISHED:
-            current.act(DeleteRun(name=run.name))
-    _give_up_retry(current)
+            context.act(DeleteRun(name=run.name))
+    _give_up_retry(context)
 
 
-def _follow(current: Round, attempt: Attempt) -> None:
-    run = next((run for run in current.observed.runs if run.name == attempt.name), None)
+def _follow(context: Round, attempt: Attempt) -> None:
+    """Restart the attempt's run if it is missing. If it has finished, record it or try a fallback."""
+    run = next((run for run in context.observed.runs if run.name == attempt.name), None)
     if run is None:
-        _start_again(current, attempt)
+        _start_again(context, attempt)
     elif not run.ours:
-        _fail(current, attempt, "AnotherManager", f"another manager has a run named {run.name}")
+        _fail(context, attempt, "AnotherManager", f"another manager has a run named {run.name}")
     elif run.state is RunState.FINISHED:
         if run.result is not None and run.result.succeeded:
-            record_target(current, attempt, run.result)
-            record_success(current, attempt, run.result)
-            repeat_after_backup(current, attempt, run.result)
-        elif not fall_back(current, attempt, run.result):
+            record_target(context, attempt, run.result)
+            record_success(context, attempt, run.result)
+            repeat_after_backup(context, attempt, run.result)
+        elif not fall_back(context, attempt, run.result):
             run = replace(run, result=with_primary_failure(attempt, run.result))
-            record_failed_run(current, attempt, run, give_up_at(current.observed, attempt))
+            record_failed_run(context, attempt, run, give_up_at(context.observed, attempt))
 
 
-def _start_again(current: Round, attempt: Attempt) -> None:
-    """Start the run, which was never started or was deleted, unless its time is over or it is blocked now."""
-    document, over = current.document, attempt.accepted + LOST_AFTER
+def _start_again(context: Round, attempt: Attempt) -> None:
+    """Start a run that was never created or was deleted, unless it has expired or is now blocked."""
+    document = context.document
+    deadline = attempt.accepted + LOST_AFTER
     if document is None:
-        if current.now >= over:  # until then it may become valid again
-            _record_not_started(current, attempt, "InvalidDocument", "the document is not valid")
+        if context.now >= deadline:  # until then it may become valid again
+            _record_not_started(context, attempt, "InvalidDocument", "the document is not valid")
         return
     if document.spec.backup is None:
-        current.change(attempt=replace(attempt, settled=True))
+        context.change(attempt=replace(attempt, settled=True))
         return
     if attempt.target and attempt.target not in document.spec.backup.fallback_names:
-        _record_not_started(current, attempt, "RunLost", f"{attempt.target} is no longer a fallback target")
+        _record_not_started(context, attempt, "RunLost", f"{attempt.target} is no longer a fallback target")
         return
-    if blocked := _blocked_since(current.observed, attempt):
-        _record_not_started(current, attempt, *blocked)
+    if blocked := _blocked_since(context.observed, attempt):
+        _record_not_started(context, attempt, *blocked)
         return
     if attempt.trigger is Trigger.SCHEDULED:
-        over = max(deadline_of_slot(document, attempt.slot), over)
-    error = current.observed.start_error
-    if current.now < over:
-        current.act(attempt)
+        deadline = max(deadline_of_slot(document, attempt.slot), deadline)
+    error = context.observed.start_error
+    if context.now < deadline:
+        context.act(attempt)
         if error is not None:
-            current.wait(attempt.slot, attempt.trigger, error)
-            current.start_blocked = True
+            context.wait(attempt.slot, attempt.trigger, error)
+            context.start_blocked = True
     elif error is not None:
         message = f"the run {attempt.name} could not be started: {error.message}"
-        _fail(current, attempt, error.reason, message)
+        _fail(context, attempt, error.reason, message)
     else:
         message = f"the run {attempt.name} does not exist, and its slot has expired"
-        _fail(current, attempt, "RunLost", message)
+        _fail(context, attempt, "RunLost", message)
 
 
-def _record_not_started(current: Round, attempt: Attempt, reason: str, why: str) -> None:
-    """Count the attempt as failed, which releases the lock; its slot may be tried again later."""
+def _record_not_started(context: Round, attempt: Attempt, reason: str, why: str) -> None:
+    """Record the attempt as failed, which releases the lock. Its slot may be retried later."""
     result = Result(
         outcome=Outcome.FAILED,
         reason=reason,
@@ -95,17 +98,18 @@ def _record_not_started(current: Round, attempt: Attempt, reason: str, why: str)
         exit_code=InternalError.exit_code,
         key=attempt.key,
         started=attempt.accepted,
-        finished=current.now,
+        finished=context.now,
         slot=attempt.slot,
         trigger=attempt.trigger,
     )
     run = Run(name=attempt.name, state=RunState.FINISHED, result=result)
-    record_failed_run(current, attempt, run, give_up_at(current.observed, attempt))
+    record_failed_run(context, attempt, run, give_up_at(context.observed, attempt))
 
 
 def _blocked_since(observed: Observed, attempt: Attempt) -> tuple[str, str] | None:
-    """Why the accepted attempt must not start any more: reason and message."""
-    document, lock = observed.document, observed.lock
+    """Return the reason and message if an already accepted attempt must no longer start."""
+    document = observed.document
+    lock = observed.lock
     if document is not None and document.spec.paused:
         return "Paused", "spec.paused is true"
     if attempt.trigger is Trigger.SCHEDULED and schedule_stopped(observed):
@@ -119,18 +123,18 @@ def _blocked_since(observed: Observed, attempt: Attempt) -> tuple[str, str] | No
     return None
 
 
-def _fail(current: Round, attempt: Attempt, reason: str, message: str) -> None:
-    current.change(attempt=replace(attempt, settled=True))
-    failed = PastSlot(attempt.slot, SlotState.FAILED)
-    record_failure(current, failed, reason, message, slots=not attempt.counted)
-    current.report("BackupFailed", f"{reason}: {message}", warning=True)
+def _fail(context: Round, attempt: Attempt, reason: str, message: str) -> None:
+    context.change(attempt=replace(attempt, settled=True))
+    failed_slot = PastSlot(attempt.slot, SlotState.FAILED)
+    record_failure(context, failed_slot, reason, message, slots=0 if attempt.counted else 1)
+    context.report("BackupFailed", f"{reason}: {message}", warning=True)
 
 
-def _give_up_retry(current: Round) -> None:
-    """Cancel a retry whose slot is over, or whose schedule was stopped."""
-    attempt = current.status.attempt
-    if attempt is None or attempt.settled or attempt.retry_at is None or current.document is None:
+def _give_up_retry(context: Round) -> None:
+    """Cancel a pending retry if its slot has expired or its schedule was stopped."""
+    attempt = context.status.attempt
+    if attempt is None or attempt.settled or attempt.retry_at is None or context.document is None:
         return
-    until = give_up_at(current.observed, attempt)
-    if until is None or current.now >= until:
-        current.change(attempt=replace(attempt, settled=True))
+    deadline = give_up_at(context.observed, attempt)
+    if deadline is None or context.now >= deadline:
+        context.change(attempt=replace(attempt, settled=True))

@@ -1,4 +1,4 @@
-"""Writes the end of a run into the status."""
+"""Records the result of a run in the status."""
 
 from __future__ import annotations
 
@@ -23,30 +23,37 @@ from bao_backup.core.text import count_in_words, duration_in_words, size_in_word
 
 FIRST_RETRY = timedelta(minutes=1)
 LONGEST_RETRY = timedelta(minutes=15)
-#: A slot has so long to succeed by a retry, before anybody is told. The first retry comes after a minute.
+#: The time a slot gets to succeed on a retry before users are notified. The first retry is after a minute.
 RETRY_GRACE = timedelta(minutes=2)
 #: The OpenBao operator's limit for `latestSnapshot.size`.
 LARGEST_SNAPSHOT = 8 * 2**30
-#: The status keeps so many warnings of one run, with so many characters each.
-MAX_WARNINGS, MAX_WARNING_LENGTH = 5, 400
+#: Limits on the number and length of the warnings that the status keeps for one run.
+MAX_WARNINGS = 5
+MAX_WARNING_LENGTH = 400
 
 
 def retry_delay(number: int) -> timedelta:
-    """How long to wait after the failed attempt `number` (from 1): doubled each time, up to a limit."""
-    doublings: int = 2 ** min(number - 1, 10)
-    return min(FIRST_RETRY * doublings, LONGEST_RETRY)
+    """Return the capped exponential backoff after a failed attempt. Attempts are numbered from 1."""
+    factor: int = 2 ** min(number - 1, 10)
+    return min(FIRST_RETRY * factor, LONGEST_RETRY)
 
 
-def record_success(current: Round, attempt: Attempt, result: Result) -> None:
-    """Record a run that stored a proven backup."""
+def record_success(context: Round, attempt: Attempt, result: Result) -> None:
+    """Record a successful backup in the status, the conditions and the events."""
     duration = format_duration(result.finished - result.started)
-    done = PastSlot(attempt.slot, SlotState.DONE, size=result.size, duration=result.finished - result.started)
-    deferred, before = current.status.deferred, current.status.last_successful_backup
-    elsewhere = before is not None and before.target != attempt.target
-    record_holdings(
-        current, attempt.target, result, after_failure=elsewhere or current.status.consecutive_failures > 0
+    past_slot = PastSlot(
+        attempt.slot, SlotState.DONE, size=result.size, duration=result.finished - result.started
     )
-    current.change(
+    deferred = context.status.deferred
+    previous_backup = context.status.last_successful_backup
+    target_changed = previous_backup is not None and previous_backup.target != attempt.target
+    record_holdings(
+        context,
+        attempt.target,
+        result,
+        after_failure=target_changed or context.status.consecutive_failures > 0,
+    )
+    context.change(
         attempt=replace(attempt, settled=True),
         # A success resets the count of failures.
         deferred=replace(deferred, counted=False) if deferred else None,
@@ -56,9 +63,9 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
         last_backup_name=result.key,
         last_attempt_time=result.started,
         consecutive_failures=0,
-        history=with_slot(current.status.history, done),
-        expiries=after_run(current.status.expiries, result.expiries, result.finished),
-        successful_backups=current.status.successful_backups + 1,
+        history=with_slot(context.status.history, past_slot),
+        expiries=after_run(context.status.expiries, result.expiries, result.finished),
+        successful_backups=context.status.successful_backups + 1,
         latest_snapshot=_latest_snapshot(result),
         last_successful_backup=SuccessfulBackup(
             time=result.finished,
@@ -72,85 +79,101 @@ def record_success(current: Round, attempt: Attempt, result: Result) -> None:
             target=attempt.target,
         ),
     )
-    message = f"{result.key} is stored" + (f" in the target {attempt.target}" if attempt.target else "")
-    current.set_condition("BackupReady", "True", "BackupSucceeded", message, since=result.finished)
-    size, took = size_in_words(result.size), duration_in_words(result.finished - result.started)
-    current.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {took}", *result.warnings)))
-    record_checks(current, result)
-    record_warnings(current, "backup", result)
+    message = f"{result.key} is stored"
+    if attempt.target:
+        message += f" in the target {attempt.target}"
+    context.set_condition("BackupReady", "True", "BackupSucceeded", message, since=result.finished)
+    size = size_in_words(result.size)
+    elapsed = duration_in_words(result.finished - result.started)
+    context.report("BackupCompleted", "; ".join((f"{result.key}, {size} in {elapsed}", *result.warnings)))
+    record_checks(context, result)
+    record_warnings(context, "backup", result)
     if result.encryption_stopped:
-        current.set_condition(
+        context.set_condition(
             "EncryptionStopped", "True", "EncryptionStopped", ENCRYPTION_STOPPED, since=result.finished
         )
     elif not attempt.target:
-        current.remove_condition("EncryptionStopped")
-    record_holds(current, result, by_fallback=bool(attempt.target))
+        context.remove_condition("EncryptionStopped")
+    record_holds(context, result, by_fallback=bool(attempt.target))
     if attempt.target:  # the other conditions are about the primary target
         return
-    if before is not None and before.target:
-        before = current.observed.status.last_primary_backup
-    _record_move(current, result, before)
-    _record_keys(current, result)
-    _record_retention(current, result, before)
+    if previous_backup is not None and previous_backup.target:
+        previous_backup = context.observed.status.last_primary_backup
+    _record_move(context, result, previous_backup)
+    _record_keys(context, result)
+    _record_retention(context, result, previous_backup)
 
 
-def record_holdings(current: Round, target: str, result: Result, *, after_failure: bool) -> None:
-    """Record what a backup or a copy found in its target, and report that the earlier backups are gone."""
-    known, backup = current.status.holdings, current.document.spec.backup if current.document else None
-    kept = [entry for entry in known if backup is None or entry.target in {"", *backup.target_names}]
-    holdings = follow_holdings(kept, target, result.holdings, result.finished, after_failure=after_failure)
-    current.change(holdings=holdings)
+def record_holdings(context: Round, target: str, result: Result, *, after_failure: bool) -> None:
+    """Record which backups a backup or copy run found in its target, and warn if earlier ones are gone."""
+    previous = context.status.holdings
+    backup = context.document.spec.backup if context.document else None
+    configured = [entry for entry in previous if backup is None or entry.target in {"", *backup.target_names}]
+    holdings = follow_holdings(
+        configured, target, result.holdings, result.finished, after_failure=after_failure
+    )
+    context.change(holdings=holdings)
     for entry in holdings:
-        if entry.lost_at is not None and entry not in known:
-            current.report("BackupsMissing", entry.describe_loss(), warning=True)
+        if entry.lost_at is not None and entry not in previous:
+            context.report("BackupsMissing", entry.describe_loss(), warning=True)
 
 
-def record_warnings(current: Round, work: str, result: Result | None) -> None:
-    """Keep the run's warnings for the receivers, in place of those of its predecessor. None: forget them."""
-    kept = [entry for entry in current.status.run_warnings if entry.work != work]
+def record_warnings(context: Round, work: str, result: Result | None) -> None:
+    """Replace the stored warnings of this kind of `work` with those of `result`; None clears them.
+
+    They are stored so that receivers can be notified of them.
+    """
+    entries = [entry for entry in context.status.run_warnings if entry.work != work]
     if result is not None and (warnings := warnings_to_tell(result)):
         lines = tuple(warning[:MAX_WARNING_LENGTH] for warning in warnings[:MAX_WARNINGS])
-        kept.append(RunWarnings(work=work, time=result.finished, warnings=lines))
-    current.change(run_warnings=tuple(kept))
+        entries.append(RunWarnings(work=work, time=result.finished, warnings=lines))
+    context.change(run_warnings=tuple(entries))
 
 
-def record_checks(current: Round, result: Result) -> None:
-    """Record the last verification and drill that a run knows of. The future never counts."""
+def record_checks(context: Round, result: Result) -> None:
+    """Record the latest verification and drill times that a run reports, clamped to now."""
 
     def latest(*times: datetime | None) -> datetime | None:
-        return max((min(each, current.now) for each in times if each), default=None)
+        return max((min(time, context.now) for time in times if time), default=None)
 
-    current.change(
-        last_verified_time=latest(current.status.last_verified_time, result.last_verified),
-        last_drill_time=latest(current.status.last_drill_time, result.last_drilled),
+    context.change(
+        last_verified_time=latest(context.status.last_verified_time, result.last_verified),
+        last_drill_time=latest(context.status.last_drill_time, result.last_drilled),
     )
 
 
-def _record_move(current: Round, result: Result, before: SuccessfulBackup | None) -> None:
-    """Warn once if the backup went to another place than the last one. Only the manager knows both."""
-    location, count = current.status.last_backup_location, current.status.stored_backups
-    current.change(last_backup_location=result.location, stored_backups=result.stored)
-    folder = before.key.rpartition("/")[0] if before else ""
-    other_store = bool(location and result.location) and location != result.location
-    if folder and (other_store or folder != result.key.rpartition("/")[0]):
-        some = count_in_words(count, "backup") if count else "the backups"
+def _record_move(context: Round, result: Result, before: SuccessfulBackup | None) -> None:
+    """Record the backup's location, and warn once if it differs from the previous backup's.
+
+    Only the manager knows both locations.
+    """
+    old_location = context.status.last_backup_location
+    old_count = context.status.stored_backups
+    context.change(last_backup_location=result.location, stored_backups=result.stored)
+    old_folder = before.key.rpartition("/")[0] if before else ""
+    store_changed = bool(old_location and result.location) and old_location != result.location
+    if old_folder and (store_changed or old_folder != result.key.rpartition("/")[0]):
+        backups = count_in_words(old_count, "backup") if old_count else "the backups"
         message = (
-            f"the target was changed, so runs no longer prune or check {some} in "
-            f"{location or 'the former target'}/{folder}: you can still read them with --target; "
+            f"the target was changed, so runs no longer prune or check {backups} in "
+            f"{old_location or 'the former target'}/{old_folder}: you can still read them with --target; "
             "move them with bao-backup copy, or delete them with bao-backup prune --target"
         )
-        current.report("BackupsLeftBehind", message, warning=True)
+        context.report("BackupsLeftBehind", message, warning=True)
 
 
 def _latest_snapshot(result: Result) -> LatestSnapshot | None:
-    """None unless it fits the OpenBao operator's schema: the API server would refuse the whole status."""
-    fits = (
+    """Build `latestSnapshot`, or return None if the result does not fit the OpenBao operator's schema.
+
+    The API server would otherwise reject the whole status.
+    """
+    fits_schema = (
         re.fullmatch("[0-9a-f]{64}", result.sha256)
         and 0 < len(result.cluster_id) <= 128
         and 0 < len(result.server_version) <= 64
         and 0 < result.size <= LARGEST_SNAPSHOT
     )
-    if not fits:
+    if not fits_schema:
         return None
     return LatestSnapshot(
         digest=f"sha256:{result.sha256}",
@@ -160,7 +183,7 @@ def _latest_snapshot(result: Result) -> LatestSnapshot | None:
     )
 
 
-#: State of the keys -> status and reason of the condition, and what it means.
+#: The status, reason and message template of `KeysProven` for each state of the keys.
 _KEYS = {
     KeysState.COVERED: ("True", "KeysCovered", "the keys that opened {key} also open the newest backup"),
     KeysState.REKEYED: (
@@ -176,17 +199,17 @@ _KEYS = {
 }
 
 
-def _record_keys(current: Round, result: Result) -> None:
+def _record_keys(context: Round, result: Result) -> None:
     """Set the condition KeysProven, if a backup was opened with its keys."""
     if result.keys is None:
         return
     status, reason, message = _KEYS[result.keys.state]
     message = message.format(key=result.keys.key or "the last backup")
-    current.set_condition("KeysProven", status, reason, message, since=result.finished)
+    context.set_condition("KeysProven", status, reason, message, since=result.finished)
 
 
-def _record_retention(current: Round, result: Result, before: SuccessfulBackup | None) -> None:
-    """The condition RetentionEnforced. `before` is the last good backup before this one."""
+def _record_retention(context: Round, result: Result, before: SuccessfulBackup | None) -> None:
+    """Set `RetentionEnforced` from the run's retention outcome, if it has one."""
     retention = result.retention
     if retention is None:
         return
@@ -195,71 +218,76 @@ def _record_retention(current: Round, result: Result, before: SuccessfulBackup |
             f"{before.key} and all other earlier backups are gone: unless the target was "
             "changed, something else is deleting them, such as a bucket lifecycle rule"
         )
-        current.set_condition("RetentionEnforced", "False", "BackupsMissing", message, since=result.finished)
-        if not any(entry.lost_at and not entry.target for entry in current.status.holdings):
-            current.report("BackupsMissing", message, warning=True)
+        context.set_condition("RetentionEnforced", "False", "BackupsMissing", message, since=result.finished)
+        if not any(entry.lost_at and not entry.target for entry in context.status.holdings):
+            context.report("BackupsMissing", message, warning=True)
         return
     if retention.failed_count == 0:
         message = f"{retention.kept} kept, {retention.dropped_count} dropped"
-        current.set_condition("RetentionEnforced", "True", "RetentionApplied", message, since=result.finished)
+        context.set_condition("RetentionEnforced", "True", "RetentionApplied", message, since=result.finished)
         if retention.dropped_count:
-            current.report("RetentionApplied", message)
+            context.report("RetentionApplied", message)
         return
-    # The result may be too short to name them.
+    # A truncated result may not name the backups that failed.
     message = ": ".join((f"{retention.failed_count} not dropped", *retention.failed[:1]))
-    current.set_condition("RetentionEnforced", "False", "RetentionFailed", message, since=result.finished)
-    current.report("RetentionFailed", message, warning=True)
+    context.set_condition("RetentionEnforced", "False", "RetentionFailed", message, since=result.finished)
+    context.report("RetentionFailed", message, warning=True)
 
 
 def _is_alone(result: Result, retention: RetentionOutcome, before: SuccessfulBackup) -> bool:
-    """Whether the run found no backup besides its own, although `before` was stored in the same folder."""
-    found = (retention.kept, retention.dropped_count, retention.failed_count)
+    """Return whether the run found only its own backup, although the previous one was in that folder."""
+    counts = (retention.kept, retention.dropped_count, retention.failed_count)
     same_folder = before.key.rpartition("/")[0] == result.key.rpartition("/")[0]
-    return found == (1, 0, 0) and same_folder and before.key != result.key
+    return counts == (1, 0, 0) and same_folder and before.key != result.key
 
 
-def record_failed_run(current: Round, attempt: Attempt, run: Run, give_up_at: datetime | None) -> None:
-    """Record a run that did not store a proven backup.
+def record_failed_run(context: Round, attempt: Attempt, run: Run, give_up_at: datetime | None) -> None:
+    """Record a failed backup run, and schedule its retry.
 
-    The slot is tried again after a while, unless that would be at or after `give_up_at` (None: never).
-    `consecutiveFailures` counts slots: further failures of the same slot do not add to it.
+    The slot is retried after a backoff, unless `deadline` is None or the retry would not be before it.
+    `consecutiveFailures` counts slots, so further failures of the same slot do not add to it.
     """
-    result, now = run.result, current.now
+    result = run.result
+    now = context.now
     reason = result.reason if result else "NoResult"
     message = result.message if result else f"the run {run.name} ended without a result"
-    ended = result.finished if result else now
+    finished_at = result.finished if result else now
     # The executor's clock may have been ahead.
-    retry_at = max(min(ended, now) + retry_delay(attempt.number), now)
-    again = give_up_at is not None and retry_at < give_up_at
-    current.change(
-        attempt=replace(attempt, counted=True, retry_at=retry_at if again else None, settled=not again),
+    retry_at = max(min(finished_at, now) + retry_delay(attempt.number), now)
+    will_retry = give_up_at is not None and retry_at < give_up_at
+    context.change(
+        attempt=replace(
+            attempt, counted=True, retry_at=retry_at if will_retry else None, settled=not will_retry
+        ),
         last_attempt_time=result.started if result else attempt.accepted,
     )
-    failed = PastSlot(attempt.slot, SlotState.FAILED)
-    record_failure(current, failed, reason, message, slots=not attempt.counted, since=ended)
-    outlook = f"; retrying at {retry_at:%H:%M:%S} UTC" if again else ""
-    current.report("BackupFailed", f"{reason}: {message}{outlook}", warning=True)
+    failed_slot = PastSlot(attempt.slot, SlotState.FAILED)
+    record_failure(
+        context, failed_slot, reason, message, slots=0 if attempt.counted else 1, since=finished_at
+    )
+    retry_note = f"; retrying at {retry_at:%H:%M:%S} UTC" if will_retry else ""
+    context.report("BackupFailed", f"{reason}: {message}{retry_note}", warning=True)
 
 
 def record_failure(
-    current: Round, past: PastSlot, reason: str, message: str, *, slots: int, since: datetime | None = None
+    context: Round, past: PastSlot, reason: str, message: str, *, slots: int, since: datetime | None = None
 ) -> None:
     """Record a failure in the status.
 
     Args:
-        current: the round.
-        past: the slot, for the history.
-        reason: for machines.
-        message: for people.
-        slots: how many slots have failed by it that were not counted yet.
-        since: when it failed, by default now.
+        context: the reconcile in progress.
+        past_slot: the entry for the history.
+        reason: the machine-readable reason.
+        message: the human-readable message.
+        new_failures: the number of slots to add to `consecutiveFailures`.
+        since: the time of the failure; defaults to now.
     """
-    moment = since or current.now
-    current.change(
-        consecutive_failures=current.status.consecutive_failures + slots,
-        history=with_slot(current.status.history, past),
+    failed_at = since or context.now
+    context.change(
+        consecutive_failures=context.status.consecutive_failures + slots,
+        history=with_slot(context.status.history, past),
         last_failure_reason=reason,
         last_failure_message=message,
-        last_failure_time=moment,
+        last_failure_time=failed_at,
     )
-    current.set_condition("BackupReady", "False", reason, message, since=moment)
+    context.set_condition("BackupReady", "False", reason, message, since=failed_at)
