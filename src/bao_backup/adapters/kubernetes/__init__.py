@@ -1,6 +1,6 @@
-"""Kubernetes behind the ports `Runtime` and `RestoreRuntime`: documents, status and Jobs live in its API.
+"""Implements the ports `Runtime` and `RestoreRuntime` with Kubernetes custom resources and Jobs.
 
-Manifests and outcomes are pure functions of objects as JSON; only `api` talks to the API server.
-Never in here: a storage key, the contents of a Secret, a call to OpenBao, or a decision when to back up.
+`manifests` and `job_outcome` are pure functions over JSON objects; only `api` talks to the API server. This
+package never handles storage keys or the contents of Secrets, calls OpenBao, or decides when to back up.
 Start with `runtime`.
 """

@@ -1,4 +1,4 @@
-"""The clusters in the manager's memory: document, status, counters."""
+"""The `cluster` table of the manager's state database: documents, status and counters."""
 
 from __future__ import annotations
 
@@ -22,9 +22,9 @@ class ClusterState(StrEnum):
     """Whether a cluster has a document."""
 
     CONFIGURED = "configured"
-    #: Its document was removed, but a run may still be under way.
+    #: Its document was removed, but a run may still be in progress.
     LEAVING = "leaving"
-    #: Its runs have ended. Its row stays, in case it comes back.
+    #: Its document was removed and its runs have finished. The row is kept in case it is added again.
     GONE = "gone"
 
 
@@ -48,7 +48,7 @@ class ClusterRow(NamedTuple):
 
 
 class Clusters:
-    """The table of clusters."""
+    """Reads and writes the `cluster` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
@@ -65,22 +65,24 @@ class Clusters:
             )
 
     def set_configured(self, configured: Iterable[str]) -> None:
-        """Mark which clusters have documents now. The others leave, and lose their open requests."""
-        wanted = set(configured)
+        """Mark these clusters as configured. Mark the others as leaving, and delete their open requests."""
+        configured_uids = set(configured)
         rows = self._database.rows("SELECT uid, state FROM cluster")
-        come = [uid for uid, state in rows if uid in wanted and state != ClusterState.CONFIGURED]
-        left = [uid for uid, state in rows if uid not in wanted and state == ClusterState.CONFIGURED]
-        if not come and not left:
+        added = [uid for uid, state in rows if uid in configured_uids and state != ClusterState.CONFIGURED]
+        removed = [
+            uid for uid, state in rows if uid not in configured_uids and state == ClusterState.CONFIGURED
+        ]
+        if not added and not removed:
             return
         with self._database.transaction():
-            for uid in come:
+            for uid in added:
                 self._set_state(uid, ClusterState.CONFIGURED)
-            for uid in left:
+            for uid in removed:
                 self._set_state(uid, ClusterState.LEAVING)
                 self._database.change("DELETE FROM request WHERE uid = ? AND cleared = 0", (uid,))
 
     def set_gone(self, uid: str) -> None:
-        """Mark a removed cluster whose runs have ended."""
+        """Mark a removed cluster as gone, once its runs have finished."""
         with self._database.transaction():
             self._set_state(uid, ClusterState.GONE)
 
@@ -88,27 +90,27 @@ class Clusters:
         self._database.change("UPDATE cluster SET state = ? WHERE uid = ?", (state.value, uid))
 
     def get(self, uid: str) -> ClusterRow | None:
-        """The cluster. None if it is unknown."""
+        """Return the cluster, or None if it is unknown."""
         rows = self._database.rows(f"SELECT {_COLUMNS} FROM cluster WHERE uid = ?", (uid,))  # noqa: S608 - no value is in it
         return _cluster(rows[0]) if rows else None
 
     def present(self) -> list[ClusterRow]:
-        """All that are configured or leaving, by name."""
+        """Return the clusters that are configured or leaving, sorted by namespace and name."""
         rows = self._database.rows(
             f"SELECT {_COLUMNS} FROM cluster WHERE state != 'gone' ORDER BY namespace, name"  # noqa: S608 - no value is in it
         )
         return [_cluster(row) for row in rows]
 
     def versions(self) -> dict[str, int]:
-        """The version of the status of each configured cluster, by uid."""
+        """Return the status version of each configured cluster, by uid."""
         return dict(self._database.rows("SELECT uid, version FROM cluster WHERE state = 'configured'"))
 
     def leaving(self) -> set[str]:
-        """The uids of those whose document was removed and that are not gone yet."""
+        """Return the uids of the clusters whose document was removed, but that are not gone yet."""
         return {uid for (uid,) in self._database.rows("SELECT uid FROM cluster WHERE state = 'leaving'")}
 
     def locked(self, holder: str | None = None) -> set[str]:
-        """The uids of those whose operation lock is held, by anybody or by this holder."""
+        """Return the uids of the clusters whose operation lock is held, optionally by a given holder."""
         rows = self._database.rows(
             "SELECT uid FROM cluster WHERE lock IS NOT NULL"
             " AND (?1 IS NULL OR json_extract(lock, '$.holder') = ?1)",
@@ -117,7 +119,7 @@ class Clusters:
         return {uid for (uid,) in rows}
 
     def save(self, uid: str, version: int, status: BackupStatus, lock: OperationLock | None) -> bool:
-        """Write status and lock if `version` is still the newest. Otherwise return False.
+        """Write status and lock if `version` is current. Return whether they were written.
 
         A request that this status accepts is linked to its run, for commands that wait for it.
         """
@@ -129,12 +131,12 @@ class Clusters:
             ).rowcount
             attempt = status.attempt
             if changed and status.accepted_trigger and attempt and attempt.trigger is not Trigger.SCHEDULED:
-                number = status.accepted_trigger.rpartition("-")[2]
+                request_id = status.accepted_trigger.rpartition("-")[2]
                 self._database.change(
                     "UPDATE request SET run = ? WHERE uid = ? AND id = ? AND run IS NULL",
-                    (attempt.name, uid, number),
+                    (attempt.name, uid, request_id),
                 )
-            if changed and attempt and attempt.after:  # its request waits for the fallback target
+            if changed and attempt and attempt.after:  # move the request on to the fallback's run
                 self._database.change(
                     "UPDATE request SET run = ? WHERE uid = ? AND run = ? AND result IS NULL",
                     (attempt.name, uid, attempt.after),
@@ -142,7 +144,7 @@ class Clusters:
         return changed == 1
 
     def save_lock(self, uid: str, version: int, lock: OperationLock | None) -> bool:
-        """As `save`, but leave the status as the manager wrote it: the manager may be of another release."""
+        """Like `save`, but leave the status untouched: a manager of another release may have written it."""
         with self._database.transaction():
             changed = self._database.change(
                 "UPDATE cluster SET lock = ?, version = version + 1 WHERE uid = ? AND version = ?",
@@ -151,7 +153,7 @@ class Clusters:
         return changed == 1
 
     def save_restore_warnings(self, uid: str, warnings: RunWarnings) -> None:
-        """Put these into `runWarnings`, in place of an earlier restore's. Other fields stay as they are."""
+        """Replace the previous restore's entry in `runWarnings`, and leave all other fields untouched."""
         with self._database.transaction():
             for (text,) in self._database.rows("SELECT status FROM cluster WHERE uid = ?", (uid,)):
                 status = msgspec.json.decode(text)

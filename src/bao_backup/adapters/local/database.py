@@ -1,7 +1,7 @@
-"""The embedded manager's database: one SQLite file, in WAL mode, safe against a crash at any moment.
+"""The embedded manager's database: a single crash-safe SQLite file in WAL mode.
 
-Every change is a transaction that is on disk when it returns. Other processes (`trigger`, `status`) open
-the same file, and never migrate it. Its tables are in `schema.py`.
+Every write is a transaction that is durable once it returns. Other processes (`trigger`, `status`) open the
+same file, but never migrate it. The tables are defined in `migrations.py`.
 """
 
 from __future__ import annotations
@@ -26,11 +26,11 @@ from bao_backup.ownership import check_link, foreign_file, open_file, why_of
 
 #: The file's name in the state folder.
 DATABASE = "state.db"
-#: With less free space, in bytes, no run can start: its folder, its log and its status need some.
+#: With less free space no run can start, since its folder, log and status need some.
 LEAST_SPACE = 1 << 20
 #: The size of a test write that shows whether the disk has space again.
 PROBE_SIZE = 1 << 16
-#: How long to wait for another process that writes.
+#: How long to wait for another writer.
 BUSY_SECONDS = 10.0
 _MOVE_AWAY = (
     "move the file aside (keep the runs folder) and start the manager again: the backups are not affected, "
@@ -41,7 +41,7 @@ _MOVE_AWAY = (
 class Access(StrEnum):
     """What a process may do with the file. The values are SQLite's modes."""
 
-    #: Create and migrate it: only the manager, which holds the state folder.
+    #: Create and migrate the file. Only for the manager, which holds the state directory's lock.
     MANAGE = "rwc"
     #: Add a request or a lock.
     WRITE = "rw"
@@ -49,15 +49,15 @@ class Access(StrEnum):
 
 
 class Database:
-    """The open file, for one thread.
+    """A connection to the state database, for use by one thread.
 
     Attributes:
-        was_empty: the file existed, and had no content: the manager's earlier status is lost.
-        copy: the file as it was before this process migrated it; None if it did not.
-        write_error: why the last change failed; None when it succeeded.
-        displaced: why the file is not in its place. While it is set, every change fails with it.
+        was_empty: whether the file existed but was empty, so that the manager's previous status is lost.
+        pre_migration_copy: the copy that this process took before migrating the file; None if it did not.
+        write_error: the error of the last write; None if it succeeded.
+        displaced_error: why the open file is no longer at its path. While set, every write raises it.
 
-    Raises ConfigurationError when the file cannot be opened, or a newer version of this program wrote it.
+    Raises ConfigurationError if the file cannot be opened, or a newer version of this program wrote it.
     """
 
     def __init__(self, file: Path, access: Access = Access.MANAGE) -> None:
@@ -86,15 +86,15 @@ class Database:
         self._inodes = self._find_inodes() if access is Access.MANAGE else ()
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the connection."""
         self._connection.close()
 
     def is_in_place(self) -> bool:
-        """Whether other processes find the open file under its name. SQLite writes on to a deleted one."""
+        """Return whether the path still refers to the open file. SQLite keeps writing to a deleted one."""
         return self._find_inodes() == self._inodes
 
     def put_back(self) -> None:
-        """Write the deleted file again from the open one, and go on with it. Raises ConfigurationError."""
+        """Recreate the deleted file from the open connection, and reconnect. Raises ConfigurationError."""
         doing = f"recreate {self.file}"
         if self._find_inodes()[0] not in {0, self._inodes[0]}:
             raise ConfigurationError(doing, "another file has replaced it")
@@ -110,19 +110,21 @@ class Database:
         self._inodes = self._find_inodes()
 
     def _find_inodes(self) -> tuple[int, ...]:
+        """Return the inode numbers of the file and its WAL; 0 for a missing one."""
         return inode_of(self.file), inode_of(Path(f"{self.file}-wal"))
 
     def _write_ahead(self) -> None:
-        """Let readers go on while somebody writes.
+        """Switch to WAL mode, so that a writer does not block readers.
 
-        SQLite does not wait by itself here, where two processes open a new file at once.
+        Retries while the file is busy, because SQLite does not wait here if two processes open a new file
+        concurrently.
         """
-        until = time.monotonic() + BUSY_SECONDS
+        deadline = time.monotonic() + BUSY_SECONDS
         while True:
             try:
                 self._connection.execute("PRAGMA journal_mode = WAL")
             except sqlite3.OperationalError as error:
-                if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > until:
+                if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > deadline:
                     raise
                 time.sleep(0.02)
             else:
@@ -132,8 +134,9 @@ class Database:
         if not self._migration():
             return
         with self.transaction():
-            # Read again: from here on nobody else writes, so the copy misses nothing.
-            version, migration = self._schema_version(), self._migration()
+            # Read again under the write lock, so that the copy misses nothing.
+            version = self._schema_version()
+            migration = self._migration()
             if version and migration:
                 self.copy = self.file.with_name(f"{self.file.name}.v{version}")
                 _copy_before_migration(self.file, self.copy)
@@ -141,11 +144,16 @@ class Database:
                 self.change(statement)
 
     def _leave_unmigrated(self, access: Access) -> None:
-        """Read an older file from memory. One that no manager has filled yet has no clusters to write to."""
+        """Make a file with an older schema usable without migrating it on disk.
+
+        Readers get a migrated, read-only copy in memory. So do writers if no manager has initialised the
+        file, since it has no clusters to write to. Otherwise writers use the file as it is, and fail if its
+        schema is incomplete.
+        """
         if (access is Access.READ and self._migration()) or self._schema_version() == 0:
-            with closing(self._connection) as file:
+            with closing(self._connection) as on_disk:
                 self._connection = sqlite3.connect(":memory:", isolation_level=None)
-                file.backup(self._connection)
+                on_disk.backup(self._connection)
             for statement in self._migration():
                 self.change(statement)
             self._connection.execute("PRAGMA query_only = ON")
@@ -160,7 +168,7 @@ class Database:
         return migration_from(self._schema_version(), incomplete=bool(self.rows(IS_INCOMPLETE)))
 
     def _schema_version(self) -> int:
-        """The file's version. Raises ConfigurationError if it is newer than this program."""
+        """Return the file's schema version. Raise ConfigurationError if it is newer than supported."""
         version: int = self.rows("PRAGMA user_version")[0][0]
         if version > SCHEMA_VERSION:
             raise ConfigurationError(
@@ -175,7 +183,7 @@ class Database:
 
     @contextmanager
     def transaction(self) -> Iterator[None]:
-        """Commit all changes inside together, or none of them."""
+        """Run the block in a write transaction, which is rolled back on an error."""
         try:
             self.change("BEGIN IMMEDIATE")
             yield
@@ -186,7 +194,7 @@ class Database:
                 self._connection.execute("ROLLBACK")
 
     def change(self, statement: str, values: tuple[Any, ...] = ()) -> sqlite3.Cursor:
-        """Execute a statement that changes something."""
+        """Execute a write statement. A failure is raised as InternalError, and kept in `write_error`."""
         if self.displaced is not None:
             self.write_error = self.displaced
             raise self.displaced.with_traceback(None)
@@ -199,7 +207,7 @@ class Database:
             raise self.write_error from error
 
     def is_writable(self) -> bool:
-        """Whether there is space, and the last change succeeded. After a failure it tries another one."""
+        """Return whether there is free space and writes succeed. After a failure, tries a test write."""
         self.write_error = self.displaced or self.write_error
         if self.displaced is not None or shutil.disk_usage(self.file.parent).free < LEAST_SPACE:
             return False
@@ -216,7 +224,7 @@ class Database:
             self.change("DELETE FROM event WHERE uid = ''")
 
     def rows(self, query: str, values: tuple[Any, ...] = ()) -> list[Any]:
-        """The rows that a query finds."""
+        """Run a query, and return all its rows."""
         try:
             return self._connection.execute(query, values).fetchall()
         except sqlite3.Error as error:
@@ -232,34 +240,34 @@ class Database:
 
     @property
     def secret(self) -> str:
-        """The random text of this database. It never leaves this machine."""
+        """This database's random salt for backup keys. It never leaves this machine."""
         value: str = self.rows("SELECT value FROM secret")[0][0]
         return value
 
-    # --- complaints about documents ------------------------------------------------------------
+    # --- problems of configuration files -------------------------------------------------------
 
     def put_complaints(self, complaints: tuple[str, ...]) -> None:
-        """Replace the complaints about the configuration's files."""
+        """Replace the stored problems of the configuration files."""
         if self.complaints() != complaints:
             with self.transaction():
                 self.change("DELETE FROM complaint")
-                for complaint in complaints:
-                    self.change("INSERT INTO complaint (words) VALUES (?)", (complaint,))
+                for problem in complaints:
+                    self.change("INSERT INTO complaint (words) VALUES (?)", (problem,))
 
     def complaints(self) -> tuple[str, ...]:
-        """The complaints about the configuration's files."""
-        return tuple(complaint for (complaint,) in self.rows("SELECT words FROM complaint ORDER BY rowid"))
+        """Return the stored problems of the configuration files."""
+        return tuple(problem for (problem,) in self.rows("SELECT words FROM complaint ORDER BY rowid"))
 
 
 def to_json(value: Any) -> str | None:
-    """The value as JSON; None stays None."""
+    """Encode the value as JSON, passing None through."""
     return None if value is None else msgspec.json.encode(value).decode()
 
 
 def _connect(file: Path, access: Access) -> sqlite3.Connection:
     check_link(file)
     if access is Access.MANAGE and not file.exists():
-        # SQLite gives its other files to the owner of this one.
+        # SQLite creates its -wal and -shm files with the owner of this one.
         os.close(open_file(file, os.O_WRONLY | os.O_CREAT, 0o644))
     uri = f"{file.absolute().as_uri()}?mode={access}"
     return sqlite3.connect(uri, uri=True, isolation_level=None, timeout=BUSY_SECONDS)
@@ -278,15 +286,15 @@ def _copy_before_migration(file: Path, copy: Path) -> None:
 
 
 def _copy(source: sqlite3.Connection, copy: Path) -> None:
-    """Copy the database with all that its WAL holds. The copy appears whole, or not at all."""
+    """Copy the database atomically, including the contents of its WAL."""
     partial = copy.with_name(f"{copy.name}.partial")
     try:
         partial.unlink(missing_ok=True)
         os.close(open_file(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
         source.execute("VACUUM INTO ?", (str(partial.absolute()),))
         _sync(partial)
-        for ending in ("-wal", "-shm"):  # SQLite would apply them to the copy
-            Path(f"{copy}{ending}").unlink(missing_ok=True)
+        for suffix in ("-wal", "-shm"):  # SQLite would apply them to the copy
+            Path(f"{copy}{suffix}").unlink(missing_ok=True)
         partial.replace(copy)
         _sync(copy.parent)
     finally:
@@ -299,7 +307,7 @@ def _why(error: Exception) -> str:
 
 
 def _foreign(file: Path) -> str:
-    return foreign_file(*(Path(f"{file}{ending}") for ending in ("", "-wal", "-shm")))
+    return foreign_file(*(Path(f"{file}{suffix}") for suffix in ("", "-wal", "-shm")))
 
 
 def _sync(path: Path) -> None:
@@ -319,7 +327,7 @@ def _not_opened(file: Path, error: Exception) -> ConfigurationError:
 
 
 def _hint(error: sqlite3.Error) -> str:
-    """The remedy for a failed read or write."""
+    """Return the hint for a failed read or write."""
     match getattr(error, "sqlite_errorcode", 0) & 0xFF:
         case sqlite3.SQLITE_CORRUPT | sqlite3.SQLITE_NOTADB:
             return f"the file is damaged: {_MOVE_AWAY}"

@@ -1,4 +1,4 @@
-"""The documents of the embedded manager: the last valid one of each cluster stays in force."""
+"""The embedded manager's documents. Each cluster's last valid document stays in effect."""
 
 from __future__ import annotations
 
@@ -14,23 +14,23 @@ Locate = Callable[[Mapping[str, Any], Sequence[Problem]], Sequence[Problem]]
 
 
 class ClusterEntry(NamedTuple):
-    """The document of a cluster that is in force, and the problems of its newest version."""
+    """A cluster's document in effect, and the problems of its newest version."""
 
     namespace: str
     name: str
     #: The last valid document; None when there never was one.
     document: OpenBaoCluster | None
-    #: The content of that document as it was read.
+    #: The raw content of that document.
     content: Mapping[str, Any] | None
     problems: tuple[Problem, ...] = ()
 
 
 class ClusterDocuments:
-    """All clusters that are configured now.
+    """The documents of all currently configured clusters.
 
     Args:
         check: raises ConfigurationError for a valid document that cannot work on this machine.
-        before: the documents in force before a restart: uid -> namespace, name and content, if any.
+        previous: the documents in effect before a restart: uid -> namespace, name and content, if any.
     """
 
     def __init__(
@@ -40,42 +40,43 @@ class ClusterDocuments:
     ) -> None:
         self._check = check
         #: By uid.
-        self.entries = {uid: self._from_before(*known) for uid, known in before.items()}
+        self.entries = {uid: self._from_before(*stored) for uid, stored in before.items()}
         #: Problems of files, rather than of one cluster.
         self.complaints: tuple[str, ...] = ()
 
     def replace(
         self, contents: Iterable[Mapping[str, Any]], complaints: Iterable[str], locate: Locate | None = None
     ) -> set[str]:
-        """Replace all documents; returns the clusters that changed.
+        """Replace all documents, and return the uids of the clusters that changed.
 
-        Where a file cannot be read (`complaints`), it may contain the clusters that are missing now.
-        They stay in force, with the complaint as their problem.
+        A file that cannot be read (`file_problems`) may contain the clusters that are now missing. They stay
+        in effect, with the file's problem as their own.
         """
-        before = self.entries
-        ours = [content for content in contents if content.get("kind") == CLUSTER_KIND]
-        named = [content for content in ours if _names(content)[1]]
-        nameless = [f"a document of kind {CLUSTER_KIND} has no metadata.name"] * (len(named) < len(ours))
-        self.complaints = (*complaints, *nameless)
+        previous = self.entries
+        clusters = [content for content in contents if content.get("kind") == CLUSTER_KIND]
+        named = [content for content in clusters if _names(content)[1]]
+        self.complaints = tuple(complaints)
+        if len(named) < len(clusters):
+            self.complaints += (f"a document of kind {CLUSTER_KIND} has no metadata.name",)
         entries: dict[str, ClusterEntry] = {}
-        times = Counter(_names(content) for content in named)
+        name_counts = Counter(_names(content) for content in named)
         for content in named:
-            uid, entry = self._read(content, before, alone=times[_names(content)] == 1)
+            uid, entry = self._read(content, previous, alone=name_counts[_names(content)] == 1)
             if entry.problems and locate:
                 entry = entry._replace(problems=tuple(locate(content, entry.problems)))
             entries[uid] = entry
         if self.complaints:
-            problems = tuple(Problem("file", complaint) for complaint in self.complaints)
-            for uid in before.keys() - entries.keys():
-                entries[uid] = before[uid]._replace(problems=problems)
+            problems = tuple(Problem("file", message) for message in self.complaints)
+            for uid in previous.keys() - entries.keys():
+                entries[uid] = previous[uid]._replace(problems=problems)
         self.entries = entries
-        uids = before.keys() | entries.keys()
-        return {uid for uid in uids if before.get(uid) != entries.get(uid)}
+        uids = previous.keys() | entries.keys()
+        return {uid for uid in uids if previous.get(uid) != entries.get(uid)}
 
     def _read(
         self, content: Mapping[str, Any], before: Mapping[str, ClusterEntry], *, alone: bool
     ) -> tuple[str, ClusterEntry]:
-        """The cluster's uid and entry: of the newest document, or of the last valid one."""
+        """Return the cluster's uid and entry. An invalid or duplicate document keeps the last valid one."""
         namespace, name = _names(content)
         problems: tuple[Problem, ...]
         try:
@@ -91,9 +92,9 @@ class ClusterDocuments:
         if not alone:
             expected = f"expected one document named {namespace}/{name}, but found several"
             problems = (Problem("metadata.name", expected),)
-        for uid, last in before.items():
-            if (last.namespace, last.name) == (namespace, name):
-                return uid, last._replace(problems=problems)
+        for uid, entry in before.items():
+            if (entry.namespace, entry.name) == (namespace, name):
+                return uid, entry._replace(problems=problems)
         return f"{namespace}/{name}", ClusterEntry(namespace, name, None, None, problems)
 
     def _from_before(self, namespace: str, name: str, content: Mapping[str, Any] | None) -> ClusterEntry:
@@ -112,5 +113,5 @@ class ClusterDocuments:
 
 def _names(content: Mapping[str, Any]) -> tuple[str, str]:
     metadata = content.get("metadata")
-    found = metadata if isinstance(metadata, Mapping) else {}
-    return str(found.get("namespace") or "default"), str(found.get("name") or "")
+    fields = metadata if isinstance(metadata, Mapping) else {}
+    return str(fields.get("namespace") or "default"), str(fields.get("name") or "")

@@ -11,7 +11,7 @@ KEPT_EVENTS = 200
 
 
 class EventRow(NamedTuple):
-    """An event."""
+    """A row of the `event` table."""
 
     time: str
     reason: str
@@ -20,13 +20,13 @@ class EventRow(NamedTuple):
 
 
 class Events:
-    """The table of events."""
+    """Reads and writes the `event` table."""
 
     def __init__(self, database: Database) -> None:
         self._database = database
 
     def add(self, uid: str, event: EventRow) -> None:
-        """Add an event, and drop the oldest ones."""
+        """Add an event, and delete the cluster's oldest ones beyond `MAX_EVENTS`."""
         with self._database.transaction():
             self._database.change(
                 "INSERT INTO event (uid, time, reason, message, warning) VALUES (?, ?, ?, ?, ?)",
@@ -39,7 +39,7 @@ class Events:
             )
 
     def newest(self, uid: str, most: int) -> list[EventRow]:
-        """The newest events, oldest first."""
+        """Return the cluster's last `limit` events, oldest first."""
         rows = self._database.rows(
             "SELECT time, reason, message, warning FROM event WHERE uid = ? ORDER BY id DESC LIMIT ?",
             (uid, most),

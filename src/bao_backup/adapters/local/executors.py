@@ -1,8 +1,7 @@
-"""The executors of all runs: started, followed and ended, also those that an earlier manager started.
+"""Starts, monitors and stops the executor processes of runs, including those of a previous manager.
 
-Never decides when a run starts: the manager's decision does.
-
-Runs that the database does not have: it was lost while they were under way.
+This includes orphaned runs, which have no database row because the database was lost while they were running.
+Never decides when a run starts; `core.reconcile` does.
 """
 
 from __future__ import annotations
@@ -20,17 +19,17 @@ from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.run.result import for_manager
 from bao_backup.ports import Clock
 
-#: A run that is under way so many seconds after its deadline is killed: it did not end itself.
+#: A run that has not exited this long after its deadline is killed.
 KILL_AFTER = 60.0
 
 
 class Executors:
-    """The processes of runs, as the database and the runs' folders show them.
+    """Manages the processes of runs, using the database and the run folders.
 
     Args:
         folder: the folder of all runs. It has a folder for each cluster, with a folder for each run.
         runs: the runs in the database.
-        clock: the time.
+        clock: the source of time.
     """
 
     def __init__(self, folder: Path, runs: RunTable, clock: Clock) -> None:
@@ -39,20 +38,20 @@ class Executors:
         self._clock = clock
         self._processes = Processes()
         # A crash may leave folders of runs that just left the history: they are orphans, too.
-        known = {self.folder_of(uid, name).path for uid, name in runs.names()}
-        self._orphans = OrphanedRuns(folder, known)
+        tracked = {self.folder_of(uid, name).path for uid, name in runs.names()}
+        self._orphans = OrphanedRuns(folder, tracked)
         self._first_seen: dict[tuple[str, str], float] = {}
 
     def close(self) -> None:
-        """Let the processes continue without this one."""
+        """Detach from the processes, which keep running."""
         self._processes.close()
 
     def folder_of(self, uid: str, name: str) -> RunFolder:
-        """The folder of a run's files."""
+        """Return the folder with a run's files."""
         return RunFolder(self.cluster_folder(uid) / name)
 
     def cluster_folder(self, uid: str) -> Path:
-        """The folder of a cluster's runs."""
+        """Return the folder with a cluster's runs."""
         return self._folder / cluster_folder_name(uid)
 
     def start(
@@ -63,7 +62,7 @@ class Executors:
         environment: Mapping[str, str],
         command: tuple[str, ...] = ("backup",),
     ) -> None:
-        """Start the run with this command, unless it was started before; `limit` is its deadline in seconds.
+        """Start the run's process with this command, unless it was started before.
 
         Raises InternalError when the process cannot be started.
         """
@@ -79,10 +78,10 @@ class Executors:
         self._processes.forget(self.folder_of(uid, name))
         self._first_seen.pop((uid, name), None)
 
-    # --- their state ---------------------------------------------------------------------------
+    # --- observing runs ------------------------------------------------------------------------
 
     def of(self, uid: str) -> list[Run]:
-        """The cluster's runs as they are now, with those that the database does not have."""
+        """Return the current state of the cluster's open runs, including orphaned ones."""
         runs = [self.run(row) for row in self.runs.open(uid)]
         orphans = self._orphans.of(self.cluster_folder(uid))
         return [run for run in runs if run is not None] + [
@@ -90,7 +89,7 @@ class Executors:
         ]
 
     def run(self, row: RunRow) -> Run | None:
-        """The run as it is now; None if its process was never started: then it is started again."""
+        """Return the run's current state, or None if its process never started, so that it is restarted."""
         if self.is_under_way(row):
             return Run(name=row.name, state=RunState.UNFINISHED)
         folder = self.folder_of(row.uid, row.name)
@@ -100,59 +99,61 @@ class Executors:
         return Run(name=row.name, state=RunState.FINISHED, result=result or self._no_result(row, folder))
 
     def is_under_way(self, row: RunRow) -> bool:
-        """Whether the run has a process now."""
+        """Return whether the run has a live process."""
         return self._processes.is_under_way(self.folder_of(row.uid, row.name))
 
     def count_open(self) -> int:
-        """The number of runs of all clusters whose end is not in the status yet."""
+        """Return the number of runs, across all clusters, whose result is not in the status yet."""
         return len(self.runs.open()) + len(self._orphans.under_way())
 
     def _no_result(self, row: RunRow, folder: RunFolder) -> Result:
-        """The result of a run whose process ended without one."""
+        """Build a failed result for a run whose process exited without one."""
         output = folder.last_output()
-        how = self._processes.describe_end(folder) + (f"; last output: {output}" if output else "")
+        detail = self._processes.describe_end(folder)
+        if output:
+            detail += f"; last output: {output}"
         return Result(
             outcome=Outcome.FAILED,
             reason="NoResult",
-            message=f"the run {row.name} ended without a result: {how}",
+            message=f"the run {row.name} ended without a result: {detail}",
             exit_code=8,
             started=row.begun,
             finished=self._clock.now(),
         )
 
-    # --- runs that the database does not have --------------------------------------------------
+    # --- orphaned runs -------------------------------------------------------------------------
 
     def with_orphans(self, uids: Callable[[], set[str]]) -> set[str]:
-        """The clusters with orphaned runs. `uids` is only called if there are any."""
+        """Return the uids of clusters with orphaned runs. `list_uids` is only called if there are any."""
         if not self._orphans.under_way():
             return set()
         return {uid for uid in uids() if self._orphans.of(self.cluster_folder(uid))}
 
     def remove_ended_orphans(self) -> set[Path]:
-        """Remove orphaned runs that ended since the last call; returns the folders of their clusters."""
+        """Delete the orphaned runs that ended since the last call. Return their clusters' folders."""
         return self._orphans.remove_ended()
 
-    # --- their end -----------------------------------------------------------------------------
+    # --- stopping runs -------------------------------------------------------------------------
 
     def kill_if_late(self, row: RunRow) -> None:
-        """Kill a run long after its deadline, counted from when this manager first saw it."""
+        """Kill a run that has exceeded its deadline and grace period since this manager first saw it."""
         now = self._clock.monotonic()
-        seen = self._first_seen.setdefault((row.uid, row.name), now)
-        if now - seen > row.deadline + KILL_AFTER:
+        first_seen = self._first_seen.setdefault((row.uid, row.name), now)
+        if now - first_seen > row.deadline + KILL_AFTER:
             self._processes.send(self.folder_of(row.uid, row.name), signal.SIGKILL)
 
     def interrupt(self, uid: str, name: str) -> None:
-        """Interrupt a run, if it is under way: it aborts its upload, and writes a result."""
+        """Send SIGTERM to the run if it is running. It aborts its upload, and writes a result."""
         self._processes.send(self.folder_of(uid, name), signal.SIGTERM)
 
     def interrupt_upkeep(self) -> None:
-        """Interrupt scheduled work beside the backups: the next run goes on with it."""
+        """Send SIGTERM to all maintenance runs. The next run resumes their work."""
         for row in self.runs.open():
             if is_upkeep(row.name) and self.is_under_way(row):
                 self._processes.send(self.folder_of(row.uid, row.name), signal.SIGTERM)
 
     def interrupt_all(self) -> None:
-        """Interrupt every run: each aborts its upload, and writes a result."""
+        """Send SIGTERM to every run. Each aborts its upload, and writes a result."""
         for row in self.runs.open():
             if self.is_under_way(row):
                 self._processes.send(self.folder_of(row.uid, row.name), signal.SIGTERM)
@@ -161,27 +162,27 @@ class Executors:
 
 
 class OrphanedRuns:
-    """Run folders without a row in the database. Those without a process are removed at once.
+    """Run folders without a row in the database. Those without a process are removed immediately.
 
     Args:
-        runs: the folder of all runs. It has a folder for each cluster, with a folder for each run.
-        known: the folders of the runs in the database.
+        runs_folder: the folder of all runs. It has a folder for each cluster, with a folder for each run.
+        tracked: the folders of the runs in the database.
     """
 
     def __init__(self, runs: Path, known: Container[Path]) -> None:
-        found = [RunFolder(path) for path in runs.glob("*/*") if path not in known]
-        self._folders = [folder for folder in found if not _remove_if_ended(folder)]
+        orphans = [RunFolder(path) for path in runs.glob("*/*") if path not in known]
+        self._folders = [folder for folder in orphans if not _remove_if_ended(folder)]
 
     def under_way(self) -> list[RunFolder]:
-        """The orphaned runs that still have a process."""
+        """Return the orphaned runs that still have a process."""
         return [folder for folder in self._folders if folder.is_claimed()]
 
     def of(self, cluster: Path) -> list[RunFolder]:
-        """The orphaned runs in this cluster's folder that still have a process."""
+        """Return the orphaned runs in a cluster's folder that still have a process."""
         return [folder for folder in self.under_way() if folder.path.parent == cluster]
 
     def remove_ended(self) -> set[Path]:
-        """Remove those that ended since the last call; returns the folders of their clusters."""
+        """Delete the orphaned runs that ended since the last call. Return their clusters' folders."""
         if not self._folders:
             return set()
         ended = [folder for folder in self._folders if _remove_if_ended(folder)]

@@ -1,6 +1,6 @@
-"""One manager for each state folder: a file lock that ends with its process.
+"""File locks (`flock`), which are released when their process exits.
 
-A lock on an open file, which ends with its process.
+One of them, `manager.lock`, ensures that only one manager uses a state directory.
 """
 
 from __future__ import annotations
@@ -13,16 +13,15 @@ from pathlib import Path
 from bao_backup.core.errors.configuration import AnotherManagerError, ConfigurationError
 from bao_backup.ownership import open_file, why_of
 
-#: Attempts to take a lock, and seconds between them: others hold it briefly when they test whether it is
-#: free.
+#: Locking is retried, because other processes hold a lock briefly to test whether it is free.
 ATTEMPTS = 10
 PAUSE = 0.02
 
 
 def hold(folder: Path) -> int:
-    """Lock the state folder for this manager, until the file descriptor that this returns is closed.
+    """Lock the state directory for this manager. Return a file descriptor; closing it releases the lock.
 
-    Raises AnotherManagerError, and ConfigurationError when the folder cannot be used.
+    Raises AnotherManagerError if it is already locked, and ConfigurationError if it cannot be used.
     """
     doing = f"lock the state directory {folder}"
     try:
@@ -40,15 +39,18 @@ def hold(folder: Path) -> int:
 
 
 def hold_again(folder: Path, descriptor: int) -> None:
-    """If the lock's file was deleted, create and lock a new one under this descriptor. Raises as `hold`."""
+    """If the lock file was deleted, create and lock a new one under the same descriptor.
+
+    Raises the same errors as `lock_state_directory`.
+    """
     if inode_of(folder / "manager.lock") != os.fstat(descriptor).st_ino:
-        new = hold(folder)
-        os.dup2(new, descriptor, inheritable=False)
-        os.close(new)
+        new_descriptor = hold(folder)
+        os.dup2(new_descriptor, descriptor, inheritable=False)
+        os.close(new_descriptor)
 
 
 def inode_of(file: Path) -> int:
-    """The file's number on its disk. 0 if it cannot be found."""
+    """Return the file's inode number, or 0 if `stat` fails."""
     try:
         return file.stat().st_ino
     except OSError:
@@ -56,7 +58,7 @@ def inode_of(file: Path) -> int:
 
 
 def manager_runs(folder: Path) -> bool:
-    """Whether a manager holds the state folder now."""
+    """Return whether a manager currently holds the state directory's lock."""
     try:
         descriptor = open_file(folder / "manager.lock", os.O_RDWR | os.O_CLOEXEC)
     except FileNotFoundError:
@@ -72,7 +74,7 @@ def manager_runs(folder: Path) -> bool:
 
 
 def take_lock(descriptor: int) -> bool:
-    """Lock the file until no copy of `descriptor` is open; False when another process has the lock."""
+    """Lock the file until all copies of `descriptor` are closed. Return False if it is already locked."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -81,7 +83,7 @@ def take_lock(descriptor: int) -> bool:
 
 
 def is_locked(descriptor: int) -> bool:
-    """Whether a process holds the lock. The test is a shared lock, so two tests do not see each other."""
+    """Return whether a process holds the lock. Uses a shared lock, so concurrent tests do not interfere."""
     try:
         fcntl.flock(descriptor, fcntl.LOCK_SH | fcntl.LOCK_NB)
     except BlockingIOError:
@@ -91,7 +93,7 @@ def is_locked(descriptor: int) -> bool:
 
 
 def wait_for_lock(descriptor: int) -> bool:
-    """Lock the file as `take_lock`; waits for processes that only test whether it is locked."""
+    """Like `try_lock`, but retry briefly to outlast processes that are only testing the lock."""
     for attempt in range(ATTEMPTS):
         if attempt:
             time.sleep(PAUSE)

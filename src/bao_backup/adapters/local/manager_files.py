@@ -1,4 +1,4 @@
-"""The files in which `serve` leaves its options and its findings about itself for `status` and `health`."""
+"""The files in which `serve` publishes its options and its own findings, for `status` and `health`."""
 
 from __future__ import annotations
 
@@ -30,13 +30,13 @@ def _replace(file: Path, text: str) -> None:
 
 
 def publish_options(folder: Path, options: Mapping[str, str]) -> None:
-    """Leave the options that name the manager's files, for the commands in remedies."""
+    """Write the manager's path options, so that the commands suggested in remedies can include them."""
     with suppress(OSError):  # the manager reports a state folder that cannot be written
         _replace(folder / OPTIONS_FILE, json.dumps(options))
 
 
 def published_options(folder: Path) -> dict[str, str]:
-    """Those options. Empty for a manager of an earlier release: remedies then have a placeholder."""
+    """Read the published options. Empty for an older manager; remedies then use a placeholder."""
     try:
         options = msgspec.json.decode((folder / OPTIONS_FILE).read_bytes(), type=dict[str, str])
     except (OSError, msgspec.MsgspecError, UnicodeDecodeError):
@@ -45,7 +45,7 @@ def published_options(folder: Path) -> dict[str, str]:
 
 
 class PublishedFindings:
-    """The file of a state folder. It is no part of the database, since it must tell of a damaged one."""
+    """The findings file. It is separate from the database, so that it can report a damaged database."""
 
     def __init__(self, folder: Path) -> None:
         self._file = folder / FILE
@@ -63,11 +63,12 @@ class PublishedFindings:
         self._written = text
 
     def read(self) -> list[Finding]:
-        """The findings. Raises ConfigurationError if the file exists and cannot be read."""
+        """Read the findings. Raise ConfigurationError if the file exists but cannot be read."""
         try:
             return decode_findings(self._file.read_text(encoding="utf-8", errors="replace"))
         except FileNotFoundError:
             return []
         except OSError as error:
-            why, hint = why_of(error, self._file), "run this command as the manager's user"
+            why = why_of(error, self._file)
+            hint = "run this command as the manager's user"
             raise ConfigurationError(f"read {self._file}", why, hint=hint) from error

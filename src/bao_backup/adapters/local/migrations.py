@@ -33,14 +33,15 @@ CREATE TABLE event (
 CREATE INDEX event_of ON event (uid, id);
 CREATE TABLE complaint (words TEXT NOT NULL) STRICT;
 """
-# A random part of backups' keys, so that nobody can predict them from the cluster's name.
+# A random salt for backup keys, so that they cannot be predicted from the cluster's name.
 _SECOND = """
 CREATE TABLE secret (value TEXT NOT NULL) STRICT;
 INSERT INTO secret VALUES (lower(hex(randomblob(16))))
 """
 _MIGRATIONS = (_FIRST, _SECOND)
 SCHEMA_VERSION = len(_MIGRATIONS)
-# The earliest builds wrote version 1 without these. Later ones made such a file version 2 as it was.
+# The earliest builds wrote version 1 without these. Later builds migrated such a file to version 2 without
+# adding them.
 _COMPLETE_FIRST = """
 ALTER TABLE cluster ADD COLUMN state TEXT NOT NULL DEFAULT 'configured';
 CREATE INDEX locked_cluster ON cluster (uid) WHERE lock IS NOT NULL;
@@ -50,7 +51,7 @@ ALTER TABLE request ADD COLUMN result TEXT;
 CREATE INDEX request_of ON request (uid, id);
 CREATE TABLE complaint (words TEXT NOT NULL) STRICT
 """
-#: Finds a row in such a file.
+#: Returns a row if the file has that incomplete schema.
 IS_INCOMPLETE = """
 SELECT 1 FROM sqlite_schema WHERE name = 'cluster'
 AND NOT EXISTS (SELECT 1 FROM pragma_table_info('cluster') WHERE name = 'state')
@@ -58,7 +59,7 @@ AND NOT EXISTS (SELECT 1 FROM pragma_table_info('cluster') WHERE name = 'state')
 
 
 def migration_from(version: int, *, incomplete: bool) -> list[str]:
-    """The statements that make a database current; none if it is. A new file has version 0."""
+    """Return the statements that bring a database up to date; none if it is. A new file has version 0."""
     migrations = (_COMPLETE_FIRST, *_MIGRATIONS[version:]) if incomplete else _MIGRATIONS[version:]
     statements = [statement for migration in migrations for statement in migration.split(";")]
     return [*statements, f"PRAGMA user_version = {SCHEMA_VERSION}"] if statements else []

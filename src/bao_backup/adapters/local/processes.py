@@ -1,4 +1,4 @@
-"""Processes of runs, in sessions of their own, so that they outlive a crash of the manager."""
+"""Spawns executor processes in their own sessions, so that they outlive a crash of the manager."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from bao_backup.core.errors.base import InternalError
 from bao_backup.core.storage.settings import USER_LOGIN
 from bao_backup.ownership import open_file
 
-#: Variables that a run does not inherit from the manager: they choose a document.
+#: A run does not inherit the manager's variables with these prefixes, because they select a document.
 OWN_VARIABLES = ("BACKUP_", "BAO_BACKUP_", "CLUSTER_")
 KEPT_VARIABLES = {"BAO_BACKUP_VERBOSE", USER_LOGIN}
 
-#: Runs that continue after `close`. Python warns when the object of a living process is collected.
+#: Children that keep running after `close`. Python warns if a running `Popen` is garbage-collected.
 _continuing: list[subprocess.Popen[bytes]] = []
 
 
@@ -31,7 +31,7 @@ class Processes:
     def start(
         self, folder: RunFolder, environment: Mapping[str, str], command: Sequence[str] = ("backup",)
     ) -> bool:
-        """Start the executor of a run with this command; False when the run has a process already.
+        """Start the run's executor with this command. Return False if the run already has a process.
 
         Raises InternalError when the process cannot be started.
         """
@@ -43,12 +43,12 @@ class Processes:
             for name, value in os.environ.items()
             if not name.startswith(OWN_VARIABLES) or name in KEPT_VARIABLES
         }
-        own = {CLAIM_VARIABLE: str(claim), "BACKUP_RESULT_PATH": str(folder.result_file)}
+        run_variables = {CLAIM_VARIABLE: str(claim), "BACKUP_RESULT_PATH": str(folder.result_file)}
         try:
             with open(folder.log_file, "ab", opener=open_file) as log:
                 self._children[folder.path] = subprocess.Popen(  # noqa: S603 - our own program
                     [sys.executable, "-P", "-m", "bao_backup", *command],
-                    env={**inherited, **environment, **own},
+                    env={**inherited, **environment, **run_variables},
                     stdin=subprocess.DEVNULL,
                     stdout=log,
                     stderr=log,
@@ -62,11 +62,11 @@ class Processes:
         return True
 
     def is_child(self, folder: RunFolder) -> bool:
-        """Whether this process started the run."""
+        """Return whether this process started the run."""
         return folder.path in self._children
 
     def is_under_way(self, folder: RunFolder) -> bool:
-        """Whether the run has a process now."""
+        """Return whether the run has a live process."""
         child = self._children.get(folder.path)
         return (child is not None and child.poll() is None) or folder.is_claimed()
 
@@ -78,10 +78,10 @@ class Processes:
             try:
                 os.kill(pid, number)
             except ProcessLookupError:
-                return  # it has just ended
+                return  # it has just exited
 
     def describe_end(self, folder: RunFolder) -> str:
-        """Describe how the process ended."""
+        """Describe how the process exited."""
         child = self._children.get(folder.path)
         code = child.poll() if child is not None else None
         if code is None:
@@ -91,12 +91,12 @@ class Processes:
         return f"the process exited with {code}"
 
     def close(self) -> None:
-        """Let the processes continue without this one."""
+        """Detach from the child processes, which keep running."""
         _continuing.extend(child for child in self._children.values() if child.poll() is None)
         self._children.clear()
 
     def forget(self, folder: RunFolder) -> None:
-        """Remove a finished run from memory."""
+        """Reap the child process of a finished run, and stop tracking it."""
         child = self._children.pop(folder.path, None)
         if child is not None:
             child.wait()

@@ -23,20 +23,22 @@ KEPT_REQUESTS = 100
 
 
 class RequestRow(NamedTuple):
-    """A request."""
+    """The progress of a request."""
 
-    #: The run that it led to; empty while it waits.
+    #: The name of its run; empty while the request is pending.
     run: str
     #: The result of that run; None while there is none.
     result: Result | None
 
 
 class TriggerRequests:
-    """The table of requests. A request's value ends with "request-" and a number that is never used again.
+    """Reads and writes the `request` table.
 
-    The column `asked` has the class before the time. A column of its own would need a migration, after which
-    the previous release could not open the file. A gate marks its request there, too, and holds a claim that
-    ends with its process.
+    A request's value ends with "request-" and an id that is never reused.
+
+    The column `asked` holds the backup class, followed by the time. A separate column would need a migration,
+    after which the previous release could not open the file. A gate also marks its request in that column,
+    and holds a claim (a file lock) that is released when its process exits.
     """
 
     def __init__(self, database: Database) -> None:
@@ -44,32 +46,35 @@ class TriggerRequests:
         self._gates = database.file.parent / "gates"
 
     def ask(self, uid: str, trigger: Trigger = Trigger.MANUAL, gate: ExitStack | None = None) -> str:
-        """Request a manual run; returns the request's value, or "" if the cluster has no document now.
+        """Request a manual run. Return the request's value, or "" if the cluster is not configured.
 
-        With `gate`, the request ends when that is closed, or when this process ends.
+        With `gate`, the request is withdrawn when that stack is closed or this process exits.
         """
         with self._database.transaction():
             asked = request_for(trigger, datetime.now(UTC).isoformat()) + (WITH_GATE if gate else "")
-            row = self._database.change(
+            cursor = self._database.change(
                 "INSERT INTO request (uid, asked) SELECT uid, ? FROM cluster WHERE uid = ? AND state = ?",
                 (asked, uid, ClusterState.CONFIGURED.value),
             )
-            if not row.rowcount:
+            if not cursor.rowcount:
                 return ""
             if gate:
-                self._claim(str(row.lastrowid), gate)
+                self._claim(str(cursor.lastrowid), gate)
             self._database.change(
                 "DELETE FROM request WHERE uid = ?1 AND (result IS NOT NULL OR cleared AND run IS NULL)"
                 " AND id <= (SELECT id FROM request WHERE uid = ?1 ORDER BY id DESC LIMIT 1 OFFSET ?2)",
                 (uid, KEPT_REQUESTS),
             )
-        return request_for(trigger, f"request-{row.lastrowid}")
+        return request_for(trigger, f"request-{cursor.lastrowid}")
 
     def _claim(self, number: str, gate: ExitStack) -> None:
-        """Call it inside the transaction: then no other gate is about to take its claim."""
-        for left in map(RunFolder, self._gates.glob("*")):
-            if _is_free(left):
-                left.remove()
+        """Remove stale gate claims, and hold this request's claim until `gate` is closed.
+
+        Call it inside the transaction, so that no other gate is about to take its claim.
+        """
+        for existing in map(RunFolder, self._gates.glob("*")):
+            if _is_free(existing):
+                existing.remove()
         folder = RunFolder(self._gates / number)
         if (claim := folder.claim()) is None:
             raise InternalError(f"lock {folder.path}", "another process holds the lock")
@@ -77,44 +82,55 @@ class TriggerRequests:
         gate.callback(folder.remove)
 
     def gate_of(self, uid: str, value: str) -> Gate:
-        """Whether the gate of this request has ended."""
-        number = value.rpartition("-")[2]
-        rows = self._database.rows("SELECT id, asked FROM request WHERE uid = ? AND id = ?", (uid, number))
+        """Return `Gate.ENDED` if the request has a gate that has ended, else `Gate.WAITS`."""
+        request_id = value.rpartition("-")[2]
+        rows = self._database.rows(
+            "SELECT id, asked FROM request WHERE uid = ? AND id = ?", (uid, request_id)
+        )
         return Gate.ENDED if rows and self._has_ended(*rows[0]) else Gate.WAITS
 
     def abandoned(self) -> set[tuple[str, int, str]]:
-        """The cluster, number and run (empty: none yet) of each open request whose gate has ended."""
+        """Return the cluster uid, id and run name (or "") of each open request whose gate has ended."""
         rows = self._database.rows(
             "SELECT uid, id, run, asked FROM request"
             " WHERE result IS NULL AND (cleared = 0 OR run IS NOT NULL)"
         )
         return {
-            (uid, number, run or "") for uid, number, run, asked in rows if self._has_ended(number, asked)
+            (uid, request_id, run or "")
+            for uid, request_id, run, asked in rows
+            if self._has_ended(request_id, asked)
         }
 
     def _has_ended(self, number: int, asked: str) -> bool:
         return has_gate(asked) and _is_free(RunFolder(self._gates / str(number)))
 
     def oldest(self, uid: str) -> str:
-        """The value of the request that has waited longest. Empty if there is none."""
+        """Return the value of the cluster's oldest pending request; empty if there is none."""
         query = "SELECT id, asked FROM request WHERE uid = ? AND cleared = 0 ORDER BY id LIMIT 1"
         rows = self._database.rows(query, (uid,))
-        return request_for(trigger_of_request(rows[0][1]), f"request-{rows[0][0]}") if rows else ""
+        if not rows:
+            return ""
+        request_id, asked = rows[0]
+        return request_for(trigger_of_request(asked), f"request-{request_id}")
 
     def waiting(self) -> set[str]:
-        """The uids of the clusters with an open request."""
+        """Return the uids of the clusters with a pending request."""
         return {uid for (uid,) in self._database.rows("SELECT DISTINCT uid FROM request WHERE cleared = 0")}
 
     def clear(self, uid: str, value: str) -> None:
-        """Mark a request as accepted, or as ended."""
+        """Mark a request as no longer pending, because it was accepted or withdrawn."""
         with self._database.transaction():
-            number = value.rpartition("-")[2]
-            self._database.change("UPDATE request SET cleared = 1 WHERE uid = ? AND id = ?", (uid, number))
+            request_id = value.rpartition("-")[2]
+            self._database.change(
+                "UPDATE request SET cleared = 1 WHERE uid = ? AND id = ?", (uid, request_id)
+            )
 
     def get(self, uid: str, value: str) -> RequestRow | None:
-        """The request; None when it was dropped, because its cluster has no document any more."""
-        number = value.rpartition("-")[2]
-        rows = self._database.rows("SELECT run, result FROM request WHERE uid = ? AND id = ?", (uid, number))
+        """Return the request, or None if it was deleted because its cluster's document was removed."""
+        request_id = value.rpartition("-")[2]
+        rows = self._database.rows(
+            "SELECT run, result FROM request WHERE uid = ? AND id = ?", (uid, request_id)
+        )
         if not rows:
             return None
         run, result = rows[0]
@@ -122,7 +138,10 @@ class TriggerRequests:
 
 
 def _is_free(gate: RunFolder) -> bool:
-    """Whether its process has ended. The claim of another user cannot be tested, and counts as held."""
+    """Return whether the gate's process has exited.
+
+    Another user's claim cannot be tested, and counts as held.
+    """
     try:
         return not gate.is_claimed()
     except (OSError, ConfigurationError):

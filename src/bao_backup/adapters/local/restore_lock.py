@@ -1,8 +1,8 @@
 """The operation lock of a restore command, in the database of the embedded manager on the same machine.
 
-The lock is in the cluster's row, where the manager sees it. The command also locks a file in the state
-folder, its claim, which ends with the process. So the manager and the next command can tell a lock that a
-killed command left behind.
+The lock is in the cluster's row, where the manager sees it. The command also holds a claim: a file lock in
+the state directory that is released when the process exits. This lets the manager and later commands detect a
+stale lock that a killed command left behind.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ from bao_backup.core.resolve.run import addresses_of
 from bao_backup.core.run.outcome import NOT_CHECKED, Result
 from bao_backup.core.server.connection import parse_address
 
-#: Attempts to write a cluster's row: the manager may write it at the same time.
+#: The maximum number of attempts to write a cluster's row, which the manager may write concurrently.
 ATTEMPTS = 20
 
 
@@ -41,17 +41,17 @@ class RestoreTarget(NamedTuple):
     name: str
     #: URLs of its servers.
     addresses: tuple[str, ...]
-    #: Whether a document describes it: then it is found by its name, too. Otherwise only by its servers.
+    #: Whether to match clusters by name as well as by servers. True if a document describes the cluster.
     by_name: bool
 
 
 def restore_claim(state: Path, uid: str) -> RunFolder:
-    """The claim of the process that restores this cluster."""
+    """Return the folder that a process claims while it restores this cluster."""
     return RunFolder(state / "restores" / cluster_folder_name(uid))
 
 
 def is_abandoned(state: Path, uid: str, lock: OperationLock | None) -> bool:
-    """Whether a restore command holds the lock, and its process has ended."""
+    """Return whether the lock is held by a restore command whose process has exited."""
     return bool(restore_holding(lock)) and not restore_claim(state, uid).is_claimed()
 
 
@@ -59,8 +59,8 @@ class RestoreLocks:
     """The locks of the clusters that a restore overwrites. Several documents may describe the same servers.
 
     Args:
-        state: the manager's folder; without a database in it there is nothing to lock.
-        overwritten: what the restore overwrites.
+        state: the manager's state directory; without a database in it there is nothing to lock.
+        target: the cluster that the restore overwrites.
     """
 
     def __init__(self, state: Path, overwritten: RestoreTarget) -> None:
@@ -71,7 +71,7 @@ class RestoreLocks:
         self._held: list[str] = []
 
     def check(self) -> int:
-        """Check that the locks could be taken now; returns how many there are.
+        """Check that the locks could be acquired now, and return how many there are.
 
         Raises ConfigurationError, which names the holder of a lock that is taken.
         """
@@ -86,9 +86,9 @@ class RestoreLocks:
         return len(rows)
 
     def under_way(self) -> str:
-        """The process that restores into a cluster now: "the process 12". Empty if there is none.
+        """Name the process that is restoring a matching cluster, such as "process 12"; empty if none.
 
-        Raises ConfigurationError where the manager's database cannot be read.
+        Raises ConfigurationError if the manager's database cannot be read.
         """
         if not self._is_there():
             return ""
@@ -103,7 +103,7 @@ class RestoreLocks:
 
     @contextmanager
     def hold(self, now: datetime) -> Iterator[None]:
-        """Hold the locks while inside; `now` is the time. Raises ConfigurationError as `check`.
+        """Hold the locks for the duration of the block. Raises ConfigurationError like `check`.
 
         They are released at the end. If that fails, they count as abandoned as soon as the claim is closed.
         """
@@ -125,10 +125,10 @@ class RestoreLocks:
                     os.close(claim)
 
     def record_warnings(self, result: Result) -> tuple[str, ...]:
-        """Put the warnings into the status and the events of the clusters that were locked.
+        """Record the result's warnings in the status and events of the clusters that were locked.
 
-        The manager tells its receivers from there. A failure must not hide how the restore ended, so it is
-        returned as a further warning.
+        The manager notifies its receivers from there. A failure must not hide the restore's result, so it is
+        returned as an additional warning.
         """
         if not self._held:
             return ()
@@ -141,14 +141,14 @@ class RestoreLocks:
                         event = EventRow(time, RUN_WARNING, text, not text.startswith(NOT_CHECKED))
                         Events(database).add(uid, event)
         except BaoBackupError as error:
-            return (f"the manager was not notified of this restore's warnings: {error}",) * bool(
-                result.warnings
-            )
+            if result.warnings:
+                return (f"the manager was not notified of this restore's warnings: {error}",)
         return ()
 
     # --- a single lock --------------------------------------------------------------------------
 
     def _take(self, clusters: Clusters, uid: str, claims: dict[str, int], now: datetime) -> None:
+        """Take the cluster's claim, add it to `claims`, and write the lock, retrying on conflicts."""
         claim = restore_claim(self._state, uid).claim()
         if claim is None:
             raise self._already_restored(uid)
@@ -171,23 +171,26 @@ class RestoreLocks:
         raise self._blocked("the manager keeps modifying its database", "try again")
 
     def _check(self, row: ClusterRow) -> None:
-        """Check the row. No other restore has the claim, so a restore's lock in the row is abandoned."""
-        under_way = self._run_under_way(row.uid)
-        if under_way:
+        """Raise ConfigurationError if a run or another program's lock blocks the restore.
+
+        The caller has checked that no other restore has the claim, so a restore's lock in the row is stale.
+        """
+        active_run = self._run_under_way(row.uid)
+        if active_run:
             hint = "wait for the run to finish (bao-backup status shows its progress), then restore again"
-            raise self._blocked(f"the run {under_way} of {row.namespace}/{row.name} is in progress", hint)
+            raise self._blocked(f"the run {active_run} of {row.namespace}/{row.name} is in progress", hint)
         lock = row.lock
         if lock is not None and lock.holder == LOCK_HOLDER and manager_runs(self._state):
             hint = "wait for the run to finish (bao-backup status shows its progress), then restore again"
             raise self._blocked(f"the manager is starting or finishing the run {lock.message}", hint)
         document = _document(row)
-        foreign = document.status.operation_lock if document is not None else None
-        if foreign is not None and foreign.holder != LOCK_HOLDER:
-            why = f"{foreign.holder} holds the operation lock of {row.namespace}/{row.name}"
-            raise self._blocked(f"{why} for {foreign.operation}", "wait until the lock is released")
+        document_lock = document.status.operation_lock if document is not None else None
+        if document_lock is not None and document_lock.holder != LOCK_HOLDER:
+            why = f"{document_lock.holder} holds the operation lock of {row.namespace}/{row.name}"
+            raise self._blocked(f"{why} for {document_lock.operation}", "wait until the lock is released")
 
     def _run_under_way(self, uid: str) -> str:
-        """The name of a backup that is under way; empty when none is."""
+        """Return the name of a run of the cluster that has a live process; empty if there is none."""
         runs = (
             RunFolder(path) for path in sorted((self._state / "runs" / cluster_folder_name(uid)).glob("*"))
         )
@@ -195,9 +198,10 @@ class RestoreLocks:
 
     def _already_restored(self, uid: str) -> ConfigurationError:
         pid = restore_claim(self._state, uid).claimed_by()
-        who = f" (process {pid})" if pid else ""
+        process_note = f" (process {pid})" if pid else ""
         return self._blocked(
-            f"another restore into this cluster is in progress{who}", "wait for that restore to finish"
+            f"another restore into this cluster is in progress{process_note}",
+            "wait for that restore to finish",
         )
 
     def _blocked(self, why: str, hint: str) -> ConfigurationError:
@@ -215,7 +219,7 @@ class RestoreLocks:
             raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
 
     def _rows(self, clusters: Clusters) -> list[ClusterRow]:
-        """The rows of this name, and those with one of the servers."""
+        """Return the clusters that match the target by name, or share a server with it."""
         target = self._overwritten
         servers = {parse_address(address).place for address in target.addresses}
         return [
@@ -240,7 +244,7 @@ def _holder() -> str:
 
 
 def _document(row: ClusterRow) -> OpenBaoCluster | None:
-    """The last valid document. None if there is none, or if this version cannot read it."""
+    """Parse the row's last valid document. Return None if there is none, or this version rejects it."""
     try:
         return parse_cluster(json.loads(row.document), strict=False)
     except ConfigurationError:

@@ -21,7 +21,7 @@ from bao_backup.core.run.outcome import Result
 from bao_backup.core.run.result import decode_result
 from bao_backup.ownership import open_file, opened_folder, why_of
 
-#: The variable by which an executor gets the file descriptor of its claim.
+#: The environment variable that passes the claim's file descriptor to the executor.
 CLAIM_VARIABLE = "BAO_BACKUP_RUN_CLAIM"
 
 
@@ -33,12 +33,12 @@ class RunFolder:
 
     @property
     def result_file(self) -> Path:
-        """The file of the result. It is written atomically."""
+        """The path of the result, which is written atomically."""
         return self.path / "result.json"
 
     @property
     def log_file(self) -> Path:
-        """The file of the executor's output."""
+        """The path of the executor's output."""
         return self.path / "log"
 
     @property
@@ -46,7 +46,7 @@ class RunFolder:
         return self.path / "claim"
 
     def claim(self) -> int | None:
-        """Claim the run; returns a file descriptor for the executor, or None when the run is claimed already.
+        """Lock the claim file. Return its descriptor for the executor, or None if it is already claimed.
 
         The claim lasts until no process has the descriptor open. The executor inherits it, so there is no gap
         between the manager's claim and the executor's.
@@ -57,13 +57,13 @@ class RunFolder:
             why = why_of(error, self._claim_file)
             raise InternalError(f"create the run folder {self.path}", why) from error
         if wait_for_lock(descriptor):
-            os.ftruncate(descriptor, 0)  # the process that had it before has ended
+            os.ftruncate(descriptor, 0)  # clear the PID of the previous holder, which has exited
             return descriptor
         os.close(descriptor)
         return None
 
     def is_claimed(self) -> bool:
-        """Whether the run has a process now."""
+        """Return whether a live process holds the claim."""
         try:
             descriptor = open_file(self._claim_file, os.O_RDWR | os.O_CLOEXEC)
         except FileNotFoundError:
@@ -71,10 +71,8 @@ class RunFolder:
         except OSError as error:
             if error.errno not in {errno.EACCES, errno.ELOOP}:
                 raise
-            why, hint = (
-                why_of(error, self._claim_file),
-                "check the files in the state directory and their owners",
-            )
+            why = why_of(error, self._claim_file)
+            hint = "check the files in the state directory and their owners"
             raise ConfigurationError(f"read the run folder {self.path}", why, hint=hint) from error
         try:
             return is_locked(descriptor)
@@ -82,7 +80,7 @@ class RunFolder:
             os.close(descriptor)
 
     def claimed_by(self) -> int | None:
-        """The id of the run's process; None when there is none, or it has not written its id yet."""
+        """Return the PID of the claim's holder; None if there is none, or it has not written its PID yet."""
         try:
             content = self._claim_file.read_bytes()
         except FileNotFoundError:
@@ -90,18 +88,20 @@ class RunFolder:
         return int(content) if content.isdigit() and self.is_claimed() else None
 
     def result(self) -> Result | None:
-        """The result of the run; None while there is none."""
+        """Read the run's result; None if there is none yet."""
         try:
             return decode_result(self.result_file.read_bytes())
         except FileNotFoundError:
             return None
 
     def last_output(self, size: int = 500, *, lines: int = 500) -> str:
-        """The end of the executor's output, on one line."""
+        """Return the tail of the log, at most `size` bytes and `lines` lines, collapsed into one line."""
         try:
             with self.log_file.open("rb") as log:
-                log.seek(max(0, log.seek(0, os.SEEK_END) - size))
-                return " ".join(b" ".join(log.readlines()[-lines:]).decode(errors="replace").split())
+                log_size = log.seek(0, os.SEEK_END)
+                log.seek(max(0, log_size - size))
+                tail = b" ".join(log.readlines()[-lines:]).decode(errors="replace")
+                return " ".join(tail.split())
         except FileNotFoundError:
             return ""
 
@@ -112,12 +112,12 @@ class RunFolder:
 
 
 def cluster_folder_name(uid: str) -> str:
-    """The name of the folder of a cluster's runs. Any uid gives a valid name."""
+    """Return the folder name for a cluster's runs. It is a hash, so any uid gives a valid name."""
     return sha256(uid.encode()).hexdigest()[:16]
 
 
 def hold_claim(descriptor: int) -> None:
-    """Keep the inherited claim until this process ends, and write its id. Only for the executor."""
+    """Write this process's PID into a claim that it holds, and keep children from inheriting the claim."""
     os.set_inheritable(descriptor, False)
     os.ftruncate(descriptor, 0)
     os.pwrite(descriptor, str(os.getpid()).encode(), 0)

@@ -41,16 +41,16 @@ Environment = Callable[[OpenBaoCluster, StartRun], Mapping[str, str]]
 
 
 class LocalRuntime:
-    """Keeps status in SQLite and starts runs as processes of their own sessions.
+    """Implements `Runtime` with status in SQLite, and each run as a process in its own session.
 
     Args:
-        folder: the state folder; created if it is missing.
-        clock: the time.
+        folder: the state directory; created if it is missing.
+        clock: the source of time.
         check: raises ConfigurationError for a document that no run can work with.
-        environment: what an executor gets, besides this process's own environment.
+        environment: returns an executor's variables, which are added to this process's environment.
         health: probes the server; blocking, called in a thread.
-        report: called with each event and its cluster's name.
-        most_runs: the limit on runs at once.
+        report: called with the cluster's "namespace/name" and each event.
+        max_runs: the limit on concurrent runs.
 
     Raises AnotherManagerError when another manager uses the folder, ConfigurationError when the folder
     cannot be used.
@@ -72,7 +72,7 @@ class LocalRuntime:
         self._environment = environment
         self._health = health
         self._report = report
-        #: Set when the manager is about to end: no run starts, and runs under way are followed.
+        #: Set while the manager shuts down: no new run starts, but active runs are still tracked.
         self.stopping = False
         self._folder_lock = hold(folder)
         try:
@@ -96,28 +96,29 @@ class LocalRuntime:
         self._data_version = self.database.data_version
 
     def close(self) -> None:
-        """Release the folder. Runs under way continue."""
+        """Close the database and unlock the state directory. Active runs continue."""
         self.executors.close()
         self.database.close()
         os.close(self._folder_lock)
 
     def put_state_back(self) -> bool:
-        """Create the folder, its lock and its database again if they were deleted. True: the database was.
+        """Recreate the state directory, its lock and its database if they were deleted.
 
-        Raises ConfigurationError.
+        Returns whether the database had to be recreated. Raises ConfigurationError.
         """
         hold_again(self._folder, self._folder_lock)
-        if lost := not self.database.is_in_place():
-            self.database.put_back()
-        return lost
+        if self.database.is_in_place():
+            return False
+        self.database.put_back()
+        return True
 
     # --- documents -----------------------------------------------------------------------------
 
     def take_documents(
         self, contents: list[dict[str, Any]], complaints: list[str], locate: Locate | None = None
     ) -> set[str]:
-        """Manage the clusters of these documents from now on; returns those that changed."""
-        before = set(self.documents.entries)
+        """Replace the managed documents with these, and return the uids of the clusters that changed."""
+        previous_uids = set(self.documents.entries)
         self._unwritten |= self.documents.replace(contents, complaints, locate)
         for uid, entry in self.documents.entries.items():
             if uid in self._unwritten:
@@ -125,14 +126,15 @@ class LocalRuntime:
                 self.clusters.put_document(uid, entry.namespace, entry.name, content)
         self.clusters.set_configured(self.documents.entries)
         self.database.put_complaints(self.documents.complaints)
-        for uid in before - self.documents.entries.keys():
+        for uid in previous_uids - self.documents.entries.keys():
             self._limit.remove(uid)
             self._record_event(uid, _REMOVED)
-        changed, self._unwritten = self._unwritten, set()
+        changed = self._unwritten
+        self._unwritten = set()
         return changed
 
     def managed(self) -> set[str]:
-        """The clusters to reconcile: those with a document, and removed ones until their runs ended."""
+        """Return the uids to reconcile: clusters with a document, and removed ones until their runs end."""
         return self.documents.entries.keys() | self.clusters.leaving()
 
     def _last_documents(self) -> dict[str, tuple[str, str, Mapping[str, Any] | None]]:
@@ -146,7 +148,8 @@ class LocalRuntime:
         entry = self._entry(row)
         self._limit.update(uid, row.status)
         self._limit.running = self._running()
-        runs, trigger = self.executors.of(uid), self.requests.oldest(uid)
+        runs = self.executors.of(uid)
+        trigger = self.requests.oldest(uid)
         observed = Observed(
             namespace=entry.namespace,
             name=entry.name,
@@ -177,9 +180,10 @@ class LocalRuntime:
     async def save(self, uid: str, version: str, status: BackupStatus, lock: OperationLock | None) -> bool:
         if lock is not None and lock.holder != LOCK_HOLDER:
             # The lock belongs to the document or to a restore, so it is not written here. Our own lock stays
-            # as long as its attempt is under way.
+            # as long as its attempt is in progress.
             row = self._row(uid)
-            lock, attempt = self._lock_in_force(row), status.attempt
+            lock = self._lock_in_force(row)
+            attempt = status.attempt
             if lock is not None and lock.holder == LOCK_HOLDER and not (attempt and attempt.under_way):
                 lock = None
         saved = self.clusters.save(uid, int(version), status, lock)
@@ -191,16 +195,16 @@ class LocalRuntime:
         document = self._entry(self._row(uid)).document
         if document is None or document.spec.backup is None:
             raise InternalError(f"start {run.name}", "the cluster has no valid document")
-        limit = document.spec.backup.active_deadline_seconds
+        deadline_seconds = document.spec.backup.active_deadline_seconds
         self.executors.start(
-            uid, run.name, limit, self._environment(document_for(None, document, run.target), run)
+            uid, run.name, deadline_seconds, self._environment(document_for(None, document, run.target), run)
         )
 
     async def start_task(self, uid: str, run: StartTask) -> None:
         document = self._entry(self._row(uid)).document
         if document is None or document.spec.backup is None:
             raise InternalError(f"start {run.name}", "the cluster has no valid document")
-        as_run = StartRun(
+        start_run = StartRun(
             name=run.name,
             key="",
             slot=self._clock.now(),
@@ -210,21 +214,24 @@ class LocalRuntime:
         )
         task = task_of_run(run.name) or Task.CHECK
         document = document_for(task, document, run.target, run.source)
-        assert document.spec.backup is not None  # noqa: S101 - as before
-        command, environment = command_of(task, document.spec.backup), self._environment(document, as_run)
+        assert document.spec.backup is not None  # noqa: S101 - `document_for` keeps it
+        command = command_of(task, document.spec.backup)
+        environment = self._environment(document, start_run)
         self.executors.start(uid, run.name, command.seconds, environment, command.arguments)
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
         row = next((row for row in self.runs.open(uid) if row.name == run.name), None)
-        ended = self.executors.run(row) if row is not None else None
-        if ended is None or ended.result is None:
+        observed_run = self.executors.run(row) if row is not None else None
+        if observed_run is None or observed_run.result is None:
             return
         document = self._entry(self._row(uid)).document
         backup = document.spec.backup if document else None
-        keep = backup.history_limit if backup else 0
-        counts = task_of_run(run.name) is None
-        for dropped in self.runs.record_end(uid, run.name, ended.result, keep, counts=counts):
-            self.executors.folder_of(uid, dropped).remove()
+        history_limit = backup.history_limit if backup else 0
+        is_backup = task_of_run(run.name) is None
+        for evicted in self.runs.record_end(
+            uid, run.name, observed_run.result, history_limit, counts=is_backup
+        ):
+            self.executors.folder_of(uid, evicted).remove()
         self.executors.forget(uid, run.name)
         self._reported_ends.discard((uid, run.name))
 
@@ -240,20 +247,21 @@ class LocalRuntime:
         time = self._clock.now().isoformat(timespec="seconds")
         self.events.add(uid, EventRow(time, event.reason, event.message, event.warning))
 
-    # --- changes that nobody reports -----------------------------------------------------------
+    # --- polling for changes -------------------------------------------------------------------
 
     def poll(self) -> set[str]:
-        """The clusters that changed since the last poll: a run ended, a request came, their turn has come.
+        """Return the uids of the clusters to requeue because something changed since the last poll.
 
-        It also kills runs long after their deadline, and drops removed clusters whose runs have ended.
+        For example, a run finished, a request arrived, or the concurrency limit has capacity for them. Also
+        kills overdue runs, and drops removed clusters whose runs have finished.
         """
         changed = self._released_clusters() | self._end_with_gates()
         for row in self.runs.open():
-            run = (row.uid, row.name)
+            run_key = (row.uid, row.name)
             if self.executors.is_under_way(row):
                 self.executors.kill_if_late(row)
-            elif run not in self._reported_ends and self.executors.run(row) is not None:
-                self._reported_ends.add(run)
+            elif run_key not in self._reported_ends and self.executors.run(row) is not None:
+                self._reported_ends.add(run_key)
                 changed.add(row.uid)
         for folder in self.executors.remove_ended_orphans():
             changed |= {uid for uid in self.managed() if self.executors.cluster_folder(uid) == folder}
@@ -266,46 +274,48 @@ class LocalRuntime:
         return changed | self._limit.call_next(self._clock.monotonic())
 
     def _end_with_gates(self) -> set[str]:
-        """Interrupt the runs whose gates have ended, once. Returns the clusters of such requests."""
+        """Interrupt, once, each run whose gate has ended. Return the clusters of newly abandoned requests."""
         abandoned = {
-            (uid, number, run)
-            for uid, number, run in self.requests.abandoned()
+            (uid, request_id, run)
+            for uid, request_id, run in self.requests.abandoned()
             if not run or self.executors.folder_of(uid, run).claimed_by()
         }
-        new, self._abandoned = abandoned - self._abandoned, abandoned
-        for uid, _, run in new:
+        newly_abandoned = abandoned - self._abandoned
+        self._abandoned = abandoned
+        for uid, _, run in newly_abandoned:
             if run:
                 self.executors.interrupt(uid, run)
-        return {uid for uid, _, _ in new}
+        return {uid for uid, _, _ in newly_abandoned}
 
     def _running(self) -> set[str]:
-        """The clusters that count against the limit: with an attempt under way, or a process.
+        """Return the clusters that count against the concurrency limit: with an active attempt or process.
 
-        Other scheduled tasks do not count: they must never delay a backup.
+        Maintenance runs do not count, because they must never delay a backup.
         """
-        processes = {row.uid for row in self._under_way() if not is_upkeep(row.name)}
-        return self.clusters.locked(LOCK_HOLDER) | processes | self.executors.with_orphans(self.managed)
+        with_process = {row.uid for row in self._under_way() if not is_upkeep(row.name)}
+        return self.clusters.locked(LOCK_HOLDER) | with_process | self.executors.with_orphans(self.managed)
 
     def _under_way(self) -> list[RunRow]:
-        """The runs of all clusters that have a process now."""
+        """Return the runs of all clusters that have a live process."""
         return [row for row in self.runs.open() if self.executors.is_under_way(row)]
 
     def _lock_in_force(self, row: ClusterRow) -> OperationLock | None:
-        """The lock in the database, unless the restore command that took it was killed."""
+        """Return the lock in the database, or None if the restore command that took it was killed."""
         return None if is_abandoned(self._folder, row.uid, row.lock) else row.lock
 
     def _released_clusters(self) -> set[str]:
-        """The clusters that a restore command locked at the last poll, and does not lock any more.
+        """Return the clusters whose restore lock was released since the last poll.
 
-        Locks of commands that were killed are removed here: `observe` does not show them.
+        Also removes the stale locks of killed commands, which `observe` hides.
         """
         rows = [self._row(uid) for uid in self.clusters.locked()]
-        before, restored = self._restored, {row.uid for row in rows if restore_holding(row.lock)}
+        previously_locked = self._restored
+        locked = {row.uid for row in rows if restore_holding(row.lock)}
         abandoned = [row for row in rows if is_abandoned(self._folder, row.uid, row.lock)]
         for row in abandoned:
             self.clusters.save(row.uid, row.version, row.status, None)
-        self._restored = restored - {row.uid for row in abandoned}
-        return (before | restored) - self._restored
+        self._restored = locked - {row.uid for row in abandoned}
+        return (previously_locked | locked) - self._restored
 
     def _drop_removed_clusters(self) -> None:
         for uid in self.clusters.leaving():
@@ -314,7 +324,7 @@ class LocalRuntime:
                 self.clusters.set_gone(uid)
 
     def _entry(self, row: ClusterRow) -> ClusterEntry:
-        """The cluster's document; for a removed cluster one without backups, so that its runs can end."""
+        """Return the cluster's entry. A removed cluster gets one without backups, so its runs can finish."""
         entry = self.documents.entries.get(row.uid)
         if entry is not None:
             return entry
@@ -337,6 +347,6 @@ _REMOVED = RecordEvent(
 
 
 def _foreign_lock(entry: ClusterEntry) -> OperationLock | None:
-    """The operation lock in the document, where another program holds it."""
+    """Return the operation lock in the document if another program holds it."""
     lock = entry.document.status.operation_lock if entry.document is not None else None
     return lock if lock is not None and lock.holder != LOCK_HOLDER else None

@@ -1,4 +1,4 @@
-"""Calls of the Kubernetes API, with objects as plain JSON.
+"""A Kubernetes API client that handles objects as plain JSON.
 
-Every failure becomes one of our errors here. Never reads a Secret. Start with `client`.
+Every failure is translated into a `BaoBackupError`. Never reads a Secret. Start with `client`.
 """

@@ -1,7 +1,7 @@
-"""Calls the Kubernetes API, with JSON as plain dicts, and translates its failures into our errors.
+"""Calls the Kubernetes API with objects as plain dicts, and translates failures into `KubernetesError`.
 
-kubernetes_asyncio brings the connection: kubeconfig, the pod's own account, TLS, rotated tokens. Its
-generated models are left out: they take most of the time and memory, and prune what they do not know.
+kubernetes_asyncio provides the connection: kubeconfig, in-cluster ServiceAccount, TLS and token rotation. Its
+generated models are not used: they would take most of the time and memory, and drop unknown fields.
 """
 
 from __future__ import annotations
@@ -35,25 +35,28 @@ from bao_backup.core.errors.kubernetes import (
 
 Json = dict[str, Any]
 
-#: Seconds for one call; the API server itself gives up after 60.
+#: The timeout of one request. The API server's own is 60 seconds.
 TIMEOUT = 30.0
 PAGE = 500
-#: The API server ends a watch after so many seconds. A silent one is dead: bookmarks come each minute.
-WATCH_SECONDS, SILENT_SECONDS = 300, 90
-#: A watch that ends without an event in fewer seconds has failed.
+#: The API server closes a watch after this time.
+WATCH_SECONDS = 300
+#: A watch that is idle for this long is dead, since bookmarks arrive every minute.
+SILENT_SECONDS = 90
+#: A watch that closes sooner than this without any event has failed.
 SHORTEST_WATCH = 5.0
 LONGEST_ANSWER = 400
 _WATCH_HINT = "check the API server, and that any proxy in front of it supports streaming responses"
 _METADATA = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json"
-#: The API server takes JSON that is nested 10,000 deep. Python alone gives up at 1,000, and one such
-#: document would hide all others.
+#: The API server accepts JSON nested 10,000 deep. Python's default recursion limit is 1,000, and one such
+#: document would make the whole list unreadable.
 DEEPEST = 12_000
 
-#: group and version of each kind's path; "" is the core group.
+#: Each kind is a pair of API version and plural resource name.
 CLUSTER_KINDS = tuple((version, "openbaoclusters") for version in API_VERSIONS)
 RESTORE_KINDS = tuple((version, "openbaorestores") for version in API_VERSIONS)
-#: Those of our own CRDs.
-CLUSTERS, RESTORES = CLUSTER_KINDS[0], RESTORE_KINDS[0]
+#: The kinds of bao-backup's own CRDs.
+CLUSTERS = CLUSTER_KINDS[0]
+RESTORES = RESTORE_KINDS[0]
 JOBS = ("batch/v1", "jobs")
 PODS = ("v1", "pods")
 EVENTS = ("v1", "events")
@@ -76,10 +79,10 @@ _ERRORS: Mapping[int, type[KubernetesError]] = {
 
 
 class KubernetesApi:
-    """The API server, through a client that is open.
+    """A thin wrapper around an open `ApiClient`.
 
-    Every method raises a KubernetesError type. It never retries: callers do.
-    No call waits longer than `timeout` seconds for its answer.
+    Every method raises a `KubernetesError` on failure, and leaves retries to the caller. No request waits
+    longer than `timeout` seconds for its response.
     """
 
     def __init__(self, client: ApiClient, *, timeout: float = TIMEOUT, namespace: str = "") -> None:
@@ -90,17 +93,17 @@ class KubernetesApi:
         sys.setrecursionlimit(max(DEEPEST, sys.getrecursionlimit()))
 
     async def get(self, kind: Kind, namespace: str, name: str) -> Json:
-        """One object."""
+        """Fetch one object."""
         return await self._call("GET", path_of(kind, namespace, name))
 
     async def list(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
-        """Yield all objects of the namespace ("": of all), page by page. Selectors are options."""
+        """Yield all objects in the namespace ("" for all namespaces). `selectors` are query parameters."""
         async for page in self.pages(kind, namespace, **selectors):
-            for each in page.get("items") or ():
-                yield each
+            for item in page.get("items") or ():
+                yield item
 
     async def pages(self, kind: Kind, namespace: str = "", **selectors: str) -> AsyncIterator[Json]:
-        """Yield the pages of `list`. All show the data at the version in their metadata."""
+        """Yield the pages of a list. All are consistent with the resourceVersion in their metadata."""
         query = {name: value for name, value in selectors.items() if value} | {"limit": str(PAGE)}
         while True:
             page = await self._call("GET", path_of(kind, namespace), query=query)
@@ -113,75 +116,85 @@ class KubernetesApi:
     async def watch(
         self, kind: Kind, namespace: str, since: str, **selectors: str
     ) -> AsyncGenerator[tuple[str, Json]]:
-        """Yield the type and the object of each event after the version `since`, until the connection ends.
+        """Yield the type and object of each event after `resource_version`, until the connection closes.
 
-        From the version "0", it begins with an event for each object that exists.
-        Raises KubernetesRefusedError if the watch cannot go on from there, as when the version has expired.
+        With version "0", the watch starts with an event for each existing object. Raises
+        KubernetesRefusedError if the watch cannot resume from that version, for example because it has
+        expired.
         """
         path = path_of(kind, namespace)
         doing = f"watch {path} in the Kubernetes API"
         query = {name: value for name, value in selectors.items() if value} | {
             "watch": "true",
             "resourceVersion": since,
-            # With "0", bookmarks ask for a streamed list, which older releases of etcd cannot serve.
+            # With "0", bookmarks request a streamed list, which older releases of etcd cannot serve.
             "allowWatchBookmarks": "false" if since == "0" else "true",
             "timeoutSeconds": str(WATCH_SECONDS),
         }
         with self._translated(doing):
             async with asyncio.timeout(self._timeout):
-                answer = await self._send("GET", path, query, _preload_content=False)
-                if answer.status != HTTPStatus.OK:
-                    async with answer:
-                        error = translate(doing, answer.status, await answer.read())
+                response = await self._send("GET", path, query, _preload_content=False)
+                if response.status != HTTPStatus.OK:
+                    async with response:
+                        error = translate(doing, response.status, await response.read())
                     raise _lost(doing, error.why) if isinstance(error, KubernetesRefusedError) else error
-        async with answer:
-            rest, works_from = bytearray(), time.monotonic() + SHORTEST_WATCH
-            while piece := await _next_piece(answer):
-                rest += piece
+        async with response:
+            buffer = bytearray()
+            healthy_after = time.monotonic() + SHORTEST_WATCH
+            while chunk := await _next_piece(response):
+                buffer += chunk
                 with self._translated(doing):
-                    check_size(len(rest))
-                *lines, rest = rest.split(b"\n") if b"\n" in piece else [rest]
+                    check_size(len(buffer))
+                if b"\n" not in chunk:
+                    continue
+                *lines, buffer = buffer.split(b"\n")
                 for line in filter(bytearray.strip, lines):
-                    works_from = -inf
+                    healthy_after = -inf
                     yield _event(doing, line)
-        if time.monotonic() < works_from:
+        if time.monotonic() < healthy_after:
             raise KubernetesUnreachableError(doing, "the watch closed immediately", hint=_WATCH_HINT)
 
     async def versions(self, kind: Kind, namespace: str, selector: str) -> tuple[str, dict[str, str]]:
-        """The version of the data, and that of each object by uid. One request, for metadata alone."""
-        path, query = path_of(kind, namespace), {"labelSelector": selector} if selector else {}
+        """Return the list's resourceVersion, and each object's by uid, with one metadata-only request."""
+        path = path_of(kind, namespace)
+        query = {"labelSelector": selector} if selector else {}
         with self._translated(f"GET {path} in the Kubernetes API"):
-            answer = await self._send("GET", path, query, accept=_METADATA, _request_timeout=self._timeout)
-            listed = msgspec.json.decode(answer.data, type=_Versions)
-        return listed.metadata.version, {e.metadata.uid: e.metadata.version for e in listed.items or ()}
+            response = await self._send("GET", path, query, accept=_METADATA, _request_timeout=self._timeout)
+            listing = msgspec.json.decode(response.data, type=_Versions)
+        by_uid = {item.metadata.uid: item.metadata.version for item in listing.items or ()}
+        return listing.metadata.version, by_uid
 
     async def last_log_line(self, namespace: str, pod: str) -> str:
-        """The last line that the pod has logged, or its beginning."""
-        path, query = f"{path_of(PODS, namespace, pod)}/log", {"tailLines": "1", "limitBytes": "2000"}
+        """Return the last line of the pod's log, truncated if it is long."""
+        path = f"{path_of(PODS, namespace, pod)}/log"
+        query = {"tailLines": "1", "limitBytes": "2000"}
         with self._translated(f"GET {path} in the Kubernetes API"):
-            answer = await self._send("GET", path, query, _request_timeout=self._timeout)
-            return str(answer.data.decode(errors="replace"))
+            response = await self._send("GET", path, query, _request_timeout=self._timeout)
+            return str(response.data.decode(errors="replace"))
 
     async def data_version(self, kind: Kind, namespace: str = "") -> str:
-        """The version of the API server's data. It only increases, unless older data are restored."""
+        """Return the current resourceVersion. It only increases, unless the server's data is restored."""
         page = await self._call("GET", path_of(kind, namespace), query={"limit": "1"})
         return str(page["metadata"]["resourceVersion"])
 
     async def serves(self, kind: Kind) -> bool:
-        """Whether the CRD of this kind is installed. Every account may ask that."""
+        """Return whether the API server serves this kind. Discovery needs no permissions."""
         try:
             group = await self._call("GET", f"/apis/{kind[0]}")
         except KubernetesMissingError:
             return False
-        return any(each.get("name") == kind[1] for each in group.get("resources") or ())
+        return any(resource.get("name") == kind[1] for resource in group.get("resources") or ())
 
     @asynccontextmanager
     async def if_served(self, kind: Kind) -> AsyncIterator[None]:
-        """Turn a denial into KubernetesMissingError if the CRD is not installed: rights are checked first."""
+        """Turn a denial into KubernetesMissingError if the CRD is not installed.
+
+        The API server checks permissions first, so a missing CRD may look like a denial.
+        """
         try:
             yield
         except KubernetesDeniedError as denied:
-            with suppress(KubernetesDeniedError):  # the identity itself is not accepted
+            with suppress(KubernetesDeniedError):  # authentication itself failed
                 if not await self.serves(kind):
                     raise KubernetesMissingError(denied.doing, "the CRD is not installed") from None
             raise
@@ -196,7 +209,7 @@ class KubernetesApi:
         await self._call("POST", path_of(kind, namespace), body=body, query=query)
 
     async def patch(self, kind: Kind, namespace: str, name: str, body: Json, *, part: str = "") -> Json:
-        """Merge `body` into the object, or into its subresource `part`. Returns the new object.
+        """Apply `body` as a merge patch to the object or its subresource. Return the updated object.
 
         If `body` has `metadata.resourceVersion`, raises KubernetesConflictError for any other version.
         """
@@ -204,7 +217,7 @@ class KubernetesApi:
         return await self._call("PATCH", path, body=body, form="application/merge-patch+json")
 
     async def replace(self, kind: Kind, namespace: str, name: str, body: Json) -> Json:
-        """Replace the object that has the given resourceVersion."""
+        """Replace the object, provided that its resourceVersion matches the one in `body`."""
         return await self._call("PUT", path_of(kind, namespace, name), body=body)
 
     async def delete(self, kind: Kind, namespace: str, name: str, uid: str, version: str) -> None:
@@ -212,8 +225,8 @@ class KubernetesApi:
 
         Raises KubernetesConflictError if it has another uid or resourceVersion.
         """
-        conditions = {"uid": uid, "resourceVersion": version}
-        body = {"propagationPolicy": "Background", "preconditions": conditions}
+        preconditions = {"uid": uid, "resourceVersion": version}
+        body = {"propagationPolicy": "Background", "preconditions": preconditions}
         await self._call("DELETE", path_of(kind, namespace, name), body=body)
 
     async def _call(
@@ -227,10 +240,10 @@ class KubernetesApi:
     ) -> Json:
         doing = f"{method} {path} in the Kubernetes API"
         with self._translated(doing):
-            answer = await self._send(
+            response = await self._send(
                 method, path, query or {}, form, body=body, _request_timeout=self._timeout
             )
-            return _decoded(answer.data)
+            return _decoded(response.data)
 
     async def _send(
         self,
@@ -253,7 +266,7 @@ class KubernetesApi:
         except ApiException as error:
             raise translate(doing, error.status or 0, error.body) from None
         except aiohttp.ClientResponseError as error:
-            # The library's error has the request's headers in it, with the token.
+            # Do not chain the library's error: it contains the request headers, including the token.
             raise KubernetesUnreachableError(doing, self._why(error)) from None
         except RecursionError:
             raise KubernetesUnreachableError(doing, "the response is nested too deeply") from None
@@ -269,31 +282,36 @@ class KubernetesApi:
 
 
 def path_of(kind: Kind, namespace: str = "", name: str = "") -> str:
-    """The path of a kind's objects, or of one of them."""
+    """Return the URL path of a kind's collection, or of one object if `name` is given."""
     version, plural = kind
     parts = ["", "apis" if "/" in version else "api", version]
-    parts += ["namespaces", quote(namespace, safe="")] if namespace else []
-    parts += [plural, *([quote(name, safe="")] if name else [])]
+    if namespace:
+        parts += ["namespaces", quote(namespace, safe="")]
+    parts.append(plural)
+    if name:
+        parts.append(quote(name, safe=""))
     return "/".join(parts)
 
 
 def translate(doing: str, status: int, body: bytes | str | None) -> KubernetesError:
-    """Translate a failed answer into one of our errors, with the API server's message."""
-    answer = _Status()
+    """Build the `KubernetesError` for an error response, with the API server's message."""
+    failure = _Status()
     with suppress(msgspec.DecodeError):  # not JSON, such as an error page of a proxy
-        answer = msgspec.json.decode(body or b"{}", type=_Status)
-    kind = _ERRORS.get(status, KubernetesRefusedError if 400 <= status < 500 else KubernetesError)
-    causes = answer.details.causes
+        failure = msgspec.json.decode(body or b"{}", type=_Status)
+    error_type = _ERRORS.get(status, KubernetesRefusedError if 400 <= status < 500 else KubernetesError)
+    causes = failure.details.causes
     if any(cause.reason == "NamespaceTerminating" for cause in causes):
-        kind = KubernetesTerminatingError
-    fields = ", ".join(cause.field for cause in causes if cause.field not in answer.message)
-    words = " ".join(part for part in (one_line(answer.message), f"({fields})" if fields else "") if part)
-    why = (words or f"the API server returned {status}")[:LONGEST_ANSWER]
-    return kind(doing, why, hint=_hint_for(status, answer.message))
+        error_type = KubernetesTerminatingError
+    fields = ", ".join(cause.field for cause in causes if cause.field not in failure.message)
+    message = one_line(failure.message)
+    if fields:
+        message = f"{message} ({fields})" if message else f"({fields})"
+    why = (message or f"the API server returned {status}")[:LONGEST_ANSWER]
+    return error_type(doing, why, hint=_hint_for(status, failure.message))
 
 
 def _hint_for(status: int, message: str) -> str | None:
-    """The next step where the error type's own would mislead."""
+    """Return a specific hint if the error type's default one would mislead, else None."""
     if status == HTTPStatus.UNAUTHORIZED:
         return EXPIRED_HINT
     if f'cannot list resource "{CLUSTERS[1]}"' in message and message.endswith("at the cluster scope"):
@@ -323,7 +341,7 @@ class _Version(msgspec.Struct):
 
 
 class _Versions(msgspec.Struct):
-    """A list, or one of its items, without the fields that take time and memory."""
+    """A list or one of its items, reduced to uid and resourceVersion to save time and memory."""
 
     metadata: _Version
     items: list[_Versions] | None = None
@@ -334,7 +352,7 @@ def _decoded(data: bytes) -> Json:
 
 
 async def _next_piece(answer: aiohttp.ClientResponse) -> bytes:
-    """More of a watch. Empty if it has ended, was cut, or is silent."""
+    """Read the next chunk of a watch. Return no bytes if it has closed, broken or timed out."""
     with suppress(TimeoutError, aiohttp.ClientError, OSError):
         async with asyncio.timeout(SILENT_SECONDS):
             return await answer.content.readany()

@@ -1,4 +1,4 @@
-"""Finds the API server and an account: the pod's own, or that of a kubeconfig."""
+"""Loads the API server's address and credentials from a kubeconfig or the pod's ServiceAccount."""
 
 from __future__ import annotations
 
@@ -23,41 +23,40 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.file_names import shown_name
 from bao_backup.net.proxy import proxy_for, read_proxy
 
-#: Set in every pod.
+#: An environment variable that is set in every pod.
 IN_POD = "KUBERNETES_SERVICE_HOST"
 ACCOUNT_FOLDER = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
 async def connect(kubeconfig: str = "", context: str = "") -> Configuration:
-    """The connection to the API server: from a kubeconfig if there is one, or else the pod's own.
+    """Load the client configuration from a kubeconfig if there is one, else the in-cluster one.
 
     Raises ConfigurationError when there is no configuration, or it cannot be read.
     """
-    found = Configuration()
-    named = [kubeconfig] if kubeconfig else usual_kubeconfig().split(os.pathsep)
-    doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(shown_name, named)))}"
+    configuration = Configuration()
+    paths = [kubeconfig] if kubeconfig else usual_kubeconfig().split(os.pathsep)
+    doing = f"read the kubeconfig {os.pathsep.join(dict.fromkeys(map(shown_name, paths)))}"
     files = existing_files(kubeconfig)
     if not files and (kubeconfig or context or IN_POD not in os.environ):
         raise ConfigurationError(doing, "the file does not exist", hint="pass another file with --kubeconfig")
     try:
         if files:
-            found = await Kubeconfig(files, context).load()
+            configuration = await Kubeconfig(files, context).load()
         else:
-            load_incluster_config(client_configuration=found)  # type: ignore[no-untyped-call]
+            load_incluster_config(client_configuration=configuration)  # type: ignore[no-untyped-call]
     except UNREADABLE as error:
         hint = (
             "check the kubeconfig, or select another file with --kubeconfig or another context with --context"
         )
         raise ConfigurationError(doing, why_unread(error), hint=hint) from error
-    found.connection_pool_maxsize = (
-        0  # no limit: each watch holds a connection, and callers bound their calls
-    )
-    found.proxy = _proxy(str(found.host), found.proxy)
-    return found
+    # No limit: each watch holds a connection, and callers limit their own concurrency.
+    configuration.connection_pool_maxsize = 0
+    configuration.proxy = _proxy(str(configuration.host), configuration.proxy)
+    return configuration
 
 
 def open_client(configuration: Configuration) -> ApiClient:
-    """A client, for `async with`. Needs a running event loop."""
+    """Create a client for use in `async with`. Requires a running event loop."""
     client = ApiClient(configuration)
     use_own_session(client.rest_client, configuration)
     if isinstance(configuration, Login):
@@ -66,7 +65,7 @@ def open_client(configuration: Configuration) -> ApiClient:
 
 
 def login_by_program(client: ApiClient) -> Login | None:
-    """The client's current connection, if a login program gave its credentials."""
+    """Return the client's current configuration if its credentials came from an exec plugin."""
     transport: object = client.rest_client
     if isinstance(transport, RenewingTransport) and transport.login.by_program:
         return transport.login
@@ -74,12 +73,12 @@ def login_by_program(client: ApiClient) -> Login | None:
 
 
 def context_namespace(configuration: Configuration) -> str:
-    """The namespace that kubectl would use: that of the context, or else of this pod."""
+    """Return the namespace that kubectl would use: the kubeconfig context's, or else this pod's."""
     return configuration.namespace if isinstance(configuration, Login) else own_namespace()
 
 
 def _proxy(url: str, of_kubeconfig: str | None) -> str | None:
-    """The URL of the proxy. As for kubectl, NO_PROXY does not apply to that of a kubeconfig."""
+    """Return the proxy URL, if any. As in kubectl, NO_PROXY does not apply to a kubeconfig's proxy."""
     proxy = read_proxy("the kubeconfig", of_kubeconfig) if of_kubeconfig else proxy_for(url, all_proxy=False)
     if proxy and proxy.socks:  # the library would speak HTTP to it
         why = "the Kubernetes client does not support SOCKS proxies"
@@ -89,9 +88,9 @@ def _proxy(url: str, of_kubeconfig: str | None) -> str | None:
 
 
 def own_namespace() -> str:
-    """The namespace of this process's pod; "default" outside of a pod."""
-    if named := os.environ.get("POD_NAMESPACE"):
-        return named
+    """Return the namespace of this process's pod, or "default" outside a pod."""
+    if namespace := os.environ.get("POD_NAMESPACE"):
+        return namespace
     try:
         return (ACCOUNT_FOLDER / "namespace").read_text(encoding="utf-8").strip()
     except OSError:
@@ -99,9 +98,9 @@ def own_namespace() -> str:
 
 
 def api_audiences(folder: Path = ACCOUNT_FOLDER) -> tuple[str, ...]:
-    """The audiences of the API server, from this pod's own token. Empty outside of a pod.
+    """Read the API server's audiences from this pod's token. Empty outside a pod.
 
-    The token's signature is not verified. The audiences are only used to refuse them in documents.
+    The token's signature is not verified. The audiences are only used to reject them in documents.
     """
     try:
         _, payload, _ = (folder / "token").read_text(encoding="utf-8").split(".")
@@ -109,4 +108,4 @@ def api_audiences(folder: Path = ACCOUNT_FOLDER) -> tuple[str, ...]:
     except (OSError, ValueError):
         return ()
     audience = claims.get("aud") if isinstance(claims, dict) else None
-    return tuple(str(each) for each in audience) if isinstance(audience, list) else (str(audience or ""),)
+    return tuple(str(value) for value in audience) if isinstance(audience, list) else (str(audience or ""),)

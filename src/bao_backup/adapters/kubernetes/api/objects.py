@@ -1,11 +1,10 @@
-"""The parts that all Kubernetes objects share: metadata, owners and conditions, as of version 1.36.
+"""Kubernetes object metadata: its structs, and the labels, annotations and names that bao-backup uses.
 
-The objects come as plain JSON; other fields are ignored.
+The structs parse the metadata, owners and conditions of plain JSON objects, as of Kubernetes 1.36, and ignore
+other fields.
 
-Labels, annotations and names of our objects on Kubernetes.
-
-The existing operator's where it has them (`openbao.org/...`); its own Jobs carry them, too, with
-another `app.kubernetes.io/managed-by`.
+Labels and annotations match the OpenBao operator's (`openbao.org/...`) where it has them. Its Jobs carry them
+too, with a different `app.kubernetes.io/managed-by`.
 """
 
 from __future__ import annotations
@@ -33,24 +32,23 @@ COMPONENT = "openbao.org/component"
 BACKUP_COMPONENT = "backup"
 RESTORE_COMPONENT = "restore"
 UPGRADE_COMPONENT = "upgrade-snapshot"
-#: "scheduled", "manual" or "pre-upgrade"; of a task its name.
+#: "scheduled", "manual" or "pre-upgrade"; for a task, the task's name.
 BACKUP_TYPE = "openbao.org/backup-type"
 
-#: Annotation of a cluster: any value asks for a manual run.
+#: Annotation of a cluster: any value requests a manual run.
 TRIGGER = "openbao.org/trigger-backup"
-#: Annotation of a cluster: a gate's request, a space, and a number that it raises while it waits.
+#: Annotation of a cluster: a gate's request, a space, and a heartbeat counter that it increments.
 GATE = "openbao.org/trigger-gate"
-#: In place of that number: the gate has given up.
+#: Replaces that counter once the gate has stopped waiting.
 GATE_ENDED = "ended"
-#: Annotation with the manager's status, if the installed CRD lacks fields for it: of a Lease, and as a copy
-#: of the cluster.
+#: Annotation with the manager's saved state, used if the installed CRD lacks status fields for it. It is set
+#: on a Lease, with a copy on the cluster.
 MEMORY = "openbao.org/bao-backup-memory"
 #: Annotation of that Lease: the digest of the cluster's copy when the Lease was written.
 MEMORY_REPLACES = "openbao.org/bao-backup-replaces"
-#: The value of MANAGED_BY on that Lease. With OURS, `health` would take it for a manager's.
+#: The value of MANAGED_BY on that Lease. With MANAGER_NAME, `health` would mistake it for a leader Lease.
 OUR_MEMORY = "bao-backup-memory"
-#: Annotations of a Job: the object's key, the cluster's whole name and uid, the slot, the number of the
-#: attempt.
+#: Annotations of a Job: the backup's key, the cluster's full name and uid, the slot, the attempt number.
 KEY = "openbao.org/backup-key"
 CLUSTER_NAME = "openbao.org/cluster-name"
 CLUSTER_UID = "openbao.org/cluster-uid"
@@ -58,18 +56,18 @@ SLOT = "openbao.org/slot"
 TRY = "openbao.org/try"
 #: Annotation of a backup's Job: the target that takes the backup if this Job fails.
 FALLBACK = "openbao.org/fallback"
-#: Annotations of a Job that restores: the restore's name and uid.
+#: Annotations of a restore Job: the restore's name and uid.
 RESTORE_NAME = "openbao.org/restore-name"
 RESTORE_UID = "openbao.org/restore-uid"
-#: Annotation of a Job that restores: it was released. Afterwards the manager never suspends it.
+#: Annotation of a restore Job that was released. The manager never suspends it afterwards.
 RELEASED = "openbao.org/restore-released"
-#: Annotation of a Job of ours that has ended, and whose result is in the status.
+#: Annotation of a finished Job whose result is in the status.
 RECORDED = "openbao.org/result-recorded"
-#: Annotation of a Job that the manager ended: "REASON: MESSAGE".
+#: Annotation of a Job that the manager terminated: "REASON: MESSAGE".
 ENDED_BECAUSE = "openbao.org/ended-because"
-#: Annotation of the Lease: the namespaces that its holder manages, with spaces between them. Empty: all.
+#: Annotation of the leader Lease: the space-separated namespaces that its holder manages; empty for all.
 MANAGED_NAMESPACES = "openbao.org/managed-namespaces"
-#: Annotation of the Lease: its holder's findings about itself.
+#: Annotation of the leader Lease: its holder's findings about itself.
 FINDINGS = "openbao.org/findings"
 
 LONGEST_LABEL = 63
@@ -100,15 +98,15 @@ class ObjectMetadata(ObjectPart, frozen=True, kw_only=True):
     deletion_grace_period_seconds: int | None = None
 
     def label(self, name: str) -> str:
-        """The value of the label. Empty if it is not set."""
+        """Return the value of the label; empty if it is not set."""
         return (self.labels or {}).get(name, "")
 
     def annotation(self, name: str) -> str:
-        """The value of the annotation. Empty if it is not set."""
+        """Return the value of the annotation; empty if it is not set."""
         return (self.annotations or {}).get(name, "")
 
     def is_owned_by(self, uid: str) -> bool:
-        """Whether the object of this uid is among its owners."""
+        """Return whether an owner reference has this uid."""
         return any(owner.uid == uid for owner in self.owner_references or ())
 
 
@@ -123,17 +121,17 @@ class ConditionFact(ObjectPart, frozen=True, kw_only=True):
 
 
 def find_condition(conditions: Iterable[ConditionFact] | None, kind: str) -> ConditionFact | None:
-    """The condition of this type, whatever its status is."""
-    return next((each for each in conditions or () if each.type == kind), None)
+    """Return the condition of this type, regardless of its status."""
+    return next((condition for condition in conditions or () if condition.type == kind), None)
 
 
 def is_ours(key: str) -> bool:
-    """Whether the manager sets this label or annotation, so that a template must not."""
+    """Return whether the manager sets this label or annotation, so that a template must not."""
     return key.startswith("openbao.org/") or key in {MANAGED_BY, APP_NAME, INSTANCE}
 
 
 def service_account_name(cluster: str, component: str) -> str:
-    """The ServiceAccount of a cluster's runs; the existing operator's roles are bound to this name.
+    """Return the ServiceAccount name for a cluster's runs. The OpenBao operator's roles are bound to it.
 
     `component` is BACKUP_COMPONENT or RESTORE_COMPONENT: each has its own, and so its own role.
     """
@@ -141,17 +139,17 @@ def service_account_name(cluster: str, component: str) -> str:
 
 
 def network_policy_name(cluster: str, component: str) -> str:
-    """The NetworkPolicy of a cluster's runs: never the existing operator's `-jobs-network-policy`."""
+    """Return the NetworkPolicy name for a cluster's runs; never the operator's `-jobs-network-policy`."""
     return _ending(cluster, f"-bao-{component}")
 
 
 def label_value(name: str) -> str:
-    """The name as the value of a label. More than 63 characters are cut, and a digest is added."""
+    """Return the name as a label value, truncated with a digest if it exceeds 63 characters."""
     return shortened(name, LONGEST_LABEL)
 
 
 def shortened(name: str, longest: int) -> str:
-    """Shorten a name that is too long: its beginning, and 8 hex digits of its SHA-256."""
+    """Truncate a name that is too long, and end it with 8 hex digits of its SHA-256."""
     if len(name) <= longest:
         return name
     digest = sha256(name.encode()).hexdigest()[:8]

@@ -7,7 +7,7 @@ from typing import Literal
 from bao_backup.core.admission.allowlist import Allowlist
 from bao_backup.core.values import Value
 
-#: The default audience of tokens for OpenBao, as in the existing operator.
+#: The default audience of tokens for OpenBao, as in the OpenBao operator.
 DEFAULT_AUDIENCE = "openbao-internal"
 
 
@@ -16,16 +16,17 @@ class JobOptions(Value, frozen=True, kw_only=True):
 
     #: The manager's own image, for documents without `spec.backup.image`.
     image: str
-    #: Those of earlier revisions. A rollback may bring an admission policy that allows only one of them.
+    #: The images of earlier revisions. A rollback may restore an admission policy that allows only one of
+    #: them.
     earlier_images: tuple[str, ...] = ()
     image_pull_policy: Literal["Always", "IfNotPresent", "Never"] = "IfNotPresent"
     #: Names of Secrets in each cluster's own namespace.
     image_pull_secrets: tuple[str, ...] = ()
     #: For documents that name no audience.
     audience: str = DEFAULT_AUDIENCE
-    #: Leave user and group numbers to OpenShift, which gives each namespace its own.
+    #: Let OpenShift assign user and group IDs, which differ per namespace.
     openshift: bool = False
     #: Whether runs get a NetworkPolicy.
     network_policy: bool = True
-    #: The limits on what documents may ask for.
+    #: The limits on what documents may use.
     allowlist: Allowlist = Allowlist()

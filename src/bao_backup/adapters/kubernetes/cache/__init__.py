@@ -1,4 +1,5 @@
-"""The cache of clusters, restores and Jobs, filled by lists and watch events.
+"""The informer cache of clusters, restores and Jobs, filled by lists and watch events.
 
-Never decides, and writes nothing. Start with `objects`.
+`reader` and `discovery` read directly from the API server, for commands. Nothing here decides or writes.
+Start with `objects`.
 """

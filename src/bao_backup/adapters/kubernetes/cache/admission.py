@@ -1,4 +1,4 @@
-"""The documents of clusters as the manager may use them: within what the installer allows."""
+"""Parses cached cluster documents, and rejects those that violate the installer's allowlist."""
 
 from __future__ import annotations
 
@@ -14,29 +14,32 @@ from bao_backup.core.admission.violations import cluster_violations
 from bao_backup.core.documents.cluster import OpenBaoCluster
 from bao_backup.core.errors.configuration import Problem
 
-#: Seconds between two looks for clusters that a listing has added.
+#: How often to poll for clusters that a list in progress has added.
 LOOK_EVERY = 0.02
 
 
 class AllowedDocuments:
-    """Checks each spec once, however often its status changes. Any thread may read."""
+    """Checks each spec against the allowlist once, however often its status changes. Any thread may read."""
 
     def __init__(self, allowlist: Allowlist) -> None:
         self._allowlist = allowlist
-        #: uid -> the spec that was checked last, and its fields that are not allowed
+        #: By uid: the last spec that was checked, and its violations.
         self._checked: dict[str, tuple[bytes, tuple[Problem, ...]]] = {}
-        #: The document, or its problems.
+        #: Returns a cluster's document, or its problems.
         self.read = lru_cache(maxsize=DECODED)(self._read)
 
     async def read_ahead(self, clusters: Mapping[str, CachedCluster]) -> None:
-        """Read the clusters that a listing adds, until cancelled: the API server takes long for each page."""
-        done = len(clusters)
+        """Parse clusters as a list in progress adds them, until cancelled.
+
+        This uses the time that the API server takes for each page.
+        """
+        parsed_count = len(clusters)
         while True:
             await asyncio.sleep(LOOK_EVERY)
-            for cached in list(islice(clusters.values(), done, None)):
-                with suppress(Exception):  # its reconciliation meets the error again, and reports it
+            for cached in list(islice(clusters.values(), parsed_count, None)):
+                with suppress(Exception):  # its reconcile hits the error again, and reports it
                     self.read(cached)
-                done += 1
+                parsed_count += 1
                 await asyncio.sleep(0)
 
     def forget(self, uid: str) -> None:
@@ -44,7 +47,7 @@ class AllowedDocuments:
         self._checked.pop(uid, None)
 
     def ignored(self, document: OpenBaoCluster | None) -> tuple[str, ...]:
-        """Fields that have no effect, since the installer does not allow them."""
+        """Return the fields that have no effect because the installer does not allow them."""
         rules = document.spec.network.egress_rules if document else ()
         return ("spec.network.egressRules",) if rules and not self._allowlist.egress_rules else ()
 
@@ -52,8 +55,8 @@ class AllowedDocuments:
         document, problems = cached.read_document()
         if document is None:
             return None, problems
-        spec, refused = self._checked.get(cached.uid, (None, ()))
-        if spec != cached.spec:
-            refused = cluster_violations(document, self._allowlist)
-            self._checked[cached.uid] = cached.spec, refused
-        return (None, refused) if refused else (document, ())
+        checked_spec, violations = self._checked.get(cached.uid, (None, ()))
+        if checked_spec != cached.spec:
+            violations = cluster_violations(document, self._allowlist)
+            self._checked[cached.uid] = cached.spec, violations
+        return (None, violations) if violations else (document, ())

@@ -1,6 +1,7 @@
-"""One cluster in the cache, kept small: ten thousand of them fit into memory.
+"""The compact cache entry for an OpenBaoCluster: ten thousand of them fit into memory.
 
-Makes one cluster of the documents that have its namespace and name in both API groups.
+Documents with the same namespace and name in both API groups are "twins". `merge_twins` combines them into
+one cluster.
 """
 
 from __future__ import annotations
@@ -30,11 +31,12 @@ from bao_backup.core.values import Value
 
 #: How many decoded statuses, and specs of any size, are cached.
 DECODED = 128
-#: So many more specs of at most so many bytes are cached: the loop and the health board both read all.
-_SMALL_SPECS, _SMALL = 16_384, 2048
-#: A field of `status.backup` that is there with each schedule, and that the CRD of no other operator has.
+#: Small specs get a larger cache, because the reconcile loop and the health board both read all specs.
+_SMALL_SPECS = 16_384
+_SMALL = 2048
+#: A field of `status.backup` that is set whenever there is a schedule, and that only our CRD has.
 _ONLY_OURS = "schedule"
-#: Only our CRD has these. One of them is there once a manager has seen the document.
+#: Only our CRD has these fields. One of them is set once a manager has reconciled the document.
 _OURS_ALONE = frozenset({_ONLY_OURS, "observedGeneration"})
 _TRIGGER = "trigger-backup"
 _FIELDS = msgspec.structs.fields(BackupStatus)
@@ -43,7 +45,7 @@ _Head = tuple[str, str, str, str, int, tuple[tuple[str, str], ...], tuple[str, .
 
 
 class _Memory(Value, frozen=True, kw_only=True):
-    """The annotation `MEMORY`."""
+    """The content of `STATE_ANNOTATION`."""
 
     uid: str
     status: dict[str, Any]
@@ -56,37 +58,37 @@ class CachedCluster(NamedTuple):
     name: str
     uid: str
     generation: int
-    #: resourceVersion
     version: str
     spec: bytes
     status: bytes
-    #: The annotation that asks for a manual run; empty when there is none.
+    #: The value of the annotation that requests a manual run; empty if there is none.
     trigger: str
-    #: The annotation with the status, where the installed CRD lacks fields of it; else empty.
+    #: The annotation with the saved state, if the installed CRD lacks status fields; else empty.
     memory: str
     api_version: str
-    #: The key of the annotation that asks for a manual run.
+    #: The key of the annotation that requests a manual run.
     trigger_key: str
-    #: Key and value of the annotation that holds it after a restore; empty when there is none.
+    #: The key and value of the restore hold annotation; empty if there is none.
     hold: tuple[tuple[str, str], ...]
-    #: The memory that counts in place of the annotation: that of its Lease, or of its twin.
+    #: Saved state that takes precedence over the annotation: from the state Lease, or from the twin.
     newer_memory: str | None = None
-    #: The API version of a document with the same name that does not count; empty when there is none.
+    #: The API version of the ignored twin; empty if there is none.
     twin: str = ""
-    #: The request in the second group's annotation, where both groups have one.
+    #: The request in the second API group's annotation, if both groups have one.
     second_trigger: str = ""
     #: The annotation with the heartbeat of a gate; empty when there is none.
     gate: str = ""
-    #: The hosts that its target may ask over plain HTTP.
+    #: The hosts that its target may reach over plain HTTP.
     plain_http: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Self:
-        """Make it from the API server's object."""
+        """Create the entry from the API server's object."""
         metadata = body["metadata"]
         annotations = metadata.get("annotations") or {}
-        trigger, hold = (annotation_key(annotations, name) for name in (_TRIGGER, RESTORE_HOLD))
-        second = annotation_key({**annotations, trigger: ""}, _TRIGGER)
+        trigger_key = annotation_key(annotations, _TRIGGER)
+        hold_key = annotation_key(annotations, RESTORE_HOLD)
+        second_trigger_key = annotation_key({**annotations, trigger_key: ""}, _TRIGGER)
         return cls(
             namespace=metadata["namespace"],
             name=metadata["name"],
@@ -95,23 +97,23 @@ class CachedCluster(NamedTuple):
             version=metadata["resourceVersion"],
             spec=msgspec.json.encode(body.get("spec")),
             status=msgspec.json.encode(body.get("status")),
-            trigger=annotations.get(trigger, ""),
+            trigger=annotations.get(trigger_key, ""),
             memory=annotations.get(MEMORY, ""),
             api_version=sys.intern(body.get("apiVersion") or CLUSTERS[0]),
-            trigger_key=trigger,
-            hold=((hold, annotations[hold]),) if hold else (),
-            second_trigger=annotations.get(second, ""),
+            trigger_key=trigger_key,
+            hold=((hold_key, annotations[hold_key]),) if hold_key else (),
+            second_trigger=annotations.get(second_trigger_key, ""),
             gate=annotations.get(GATE, ""),
         )
 
     @property
     def kind(self) -> Kind:
-        """Its kind, in its group."""
+        """The API version and plural resource name."""
         return self.api_version, CLUSTERS[1]
 
     @property
     def newest_memory(self) -> str:
-        """The memory that counts; empty when there is none."""
+        """The saved state in effect; empty if there is none."""
         return self.memory if self.newer_memory is None else self.newer_memory
 
     @property
@@ -126,49 +128,52 @@ class CachedCluster(NamedTuple):
         return self.uid in self.newest_memory or bool(self._backup().keys() & _OURS_ALONE)
 
     def annotation_lacks_run(self, before: datetime) -> bool:
-        """Whether `status.backup` shows a run from before this time that the annotation does not know."""
-        shown = read_backup_status(self._backup()).last_attempt_time
-        if shown is None or shown >= before:
+        """Return whether `status.backup` shows an attempt earlier than `before` that the annotation lacks."""
+        last_attempt = read_backup_status(self._backup()).last_attempt_time
+        if last_attempt is None or last_attempt >= before:
             return False
-        return self.uid not in self.memory or self.read_status().last_attempt_time != shown
+        return self.uid not in self.memory or self.read_status().last_attempt_time != last_attempt
 
     def raw_status(self) -> dict[str, Any]:
-        """The decoded `status`. Empty if it is missing."""
+        """Decode `status`; empty if it is missing."""
         return decode_object(self.status)
 
     def read_document(self) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
-        """The document, or its problems, with those that it has only on Kubernetes."""
-        small = len(self.spec) + sum(len(value) for _, value in self.hold) <= _SMALL
-        read, problems = (_read_small_spec if small else _read_spec)(self._head(), self.spec)
-        return with_status(read, self.raw_status()) if read else None, problems
+        """Parse the document. Return it, or None and its problems, including Kubernetes-specific ones."""
+        size = len(self.spec) + sum(len(value) for _, value in self.hold)
+        parse = _read_small_spec if size <= _SMALL else _read_spec
+        document, problems = parse(self._head(), self.spec)
+        if document is None:
+            return None, problems
+        return with_status(document, self.raw_status()), problems
 
     def read_for_restore(self, restore: OpenBaoRestore) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
-        """The document; where it is not valid, the parts that this restore needs, or their problems."""
-        read, problems = self.read_document()
-        if read is not None:
-            return read, problems
-        document = _document(self._head(), self.spec)
+        """Like `read_document`, but parse only the parts that the restore needs if the whole is invalid."""
+        document, problems = self.read_document()
+        if document is not None:
+            return document, problems
+        raw_document = _document(self._head(), self.spec)
         try:
-            return with_status(read_for_restore(document, restore), self.raw_status()), ()
+            return with_status(read_for_restore(raw_document, restore), self.raw_status()), ()
         except DocumentError as error:
             return None, error.problems
 
-    @lru_cache(maxsize=DECODED)  # noqa: B019 - bounded, and one round reads it several times
+    @lru_cache(maxsize=DECODED)  # noqa: B019 - bounded, and a reconcile reads it several times
     def read_status(self) -> BackupStatus:
-        """The status as the manager wrote it. The memory has the fields that the CRD has no room for."""
+        """Return the status as the manager wrote it. The saved state supplies fields that the CRD prunes."""
         backup = self._backup()
         if self.newest_memory:
             try:
-                memory = msgspec.json.decode(self.newest_memory, type=_Memory)
-                if memory.uid == self.uid:
-                    # Where the CRD is ours, nobody can change by an annotation what the status has.
-                    return read_backup_status(memory.status | (backup if _ONLY_OURS in backup else {}))
+                state = msgspec.json.decode(self.newest_memory, type=_Memory)
+                if state.uid == self.uid:
+                    # With our CRD the real status wins, so that an annotation cannot override it.
+                    return read_backup_status(state.status | (backup if _ONLY_OURS in backup else {}))
             except (msgspec.MsgspecError, RecursionError):
-                pass  # somebody changed the annotation: use the status, which has most fields
+                pass  # the annotation was edited: fall back to the status, which has most fields
         return read_backup_status(backup)
 
     def read_lock(self) -> OperationLock | None:
-        """The operation lock. One that cannot be read still counts, with an unknown holder."""
+        """Return the operation lock, if any. An unparsable lock still counts, with an unknown holder."""
         lock = self.raw_status().get("operationLock")
         return read_lock(lock) if lock else None
 
@@ -189,13 +194,13 @@ class CachedCluster(NamedTuple):
 
 
 def _parse_spec(head: _Head, spec: bytes) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
-    """The document without its status."""
+    """Parse the document without its status. Return it, or None and its problems."""
     try:
-        read = parse_cluster(_document(head, spec), strict=False)
+        document = parse_cluster(_document(head, spec), strict=False)
     except DocumentError as error:
         return None, error.problems
-    problems = job_problems(read)
-    return (None, problems) if problems else (read, ())
+    problems = job_problems(document)
+    return (None, problems) if problems else (document, ())
 
 
 _read_spec = lru_cache(maxsize=DECODED)(_parse_spec)
@@ -214,16 +219,16 @@ def _document(head: _Head, spec: bytes) -> dict[str, Any]:
 
 
 def decode_object(encoded: bytes) -> dict[str, Any]:
-    """Decode a part of an object. Empty if it is missing."""
-    part = msgspec.json.decode(encoded)
-    return part if isinstance(part, dict) else {}
+    """Decode a JSON object such as `spec` or `status`. Return an empty dict for any other value."""
+    value = msgspec.json.decode(encoded)
+    return value if isinstance(value, dict) else {}
 
 
 def is_newer(version: str, cached: str) -> bool:
-    """Whether a resourceVersion is newer than the one in the cache.
+    """Return whether a resourceVersion is newer than the cached one.
 
-    Events may be older than the answers to our own writes. Versions are compared as numbers, which Kubernetes
-    allows since 1.35, and which always worked with etcd.
+    Watch events may be older than the responses to our own writes. Versions are compared as numbers, which
+    Kubernetes allows since 1.35, and which has always worked with etcd.
     """
     if version.isdigit() and cached.isdigit():
         return int(version) > int(cached)
@@ -231,17 +236,17 @@ def is_newer(version: str, cached: str) -> bool:
 
 
 def read_backup_status(backup: Mapping[str, Any]) -> BackupStatus:
-    """Read `status.backup`. Fields that are not valid are ignored."""
+    """Parse `status.backup`, ignoring invalid fields."""
     present = {name: value for name, value in backup.items() if value is not None and is_bounded(value)}
     try:
         return msgspec.convert(present, BackupStatus)
     except msgspec.ValidationError:
-        right = {}
+        valid = {}
         for field in _FIELDS:
             name = field.encode_name
             if name in present and _fits(name, present[name]):
-                right[name] = present[name]
-        return msgspec.convert(right, BackupStatus)
+                valid[name] = present[name]
+        return msgspec.convert(valid, BackupStatus)
 
 
 def _fits(name: str, value: object) -> bool:
@@ -253,26 +258,26 @@ def _fits(name: str, value: object) -> bool:
 
 
 def in_force(documents: Collection[CachedCluster]) -> CachedCluster:
-    """The document that counts.
+    """Return the document that takes effect among same-named documents of both API groups.
 
-    It has the other one's restore hold. Until it has a status of the manager, it has the other one's, so that
-    no slot is backed up twice.
+    It inherits its twin's restore hold. Until the manager has written its status, it also inherits the twin's
+    status, so that no slot is backed up twice.
     """
     if len(documents) == 1:
         return next(iter(documents))
-    other, chosen = sorted(documents, key=_rank)
-    chosen = chosen._replace(twin=other.api_version, hold=chosen.hold or other.hold)
-    if other.is_remembered and not chosen.is_remembered:
-        return chosen._replace(newer_memory=memory_of(chosen.uid, other.read_status()))
+    twin, chosen = sorted(documents, key=_rank)
+    chosen = chosen._replace(twin=twin.api_version, hold=chosen.hold or twin.hold)
+    if twin.is_remembered and not chosen.is_remembered:
+        return chosen._replace(newer_memory=memory_of(chosen.uid, twin.read_status()))
     return chosen
 
 
 def _rank(cached: CachedCluster) -> tuple[bool, bool, bool, int]:
-    """In this order: a run is under way; it asks for backups; its servers are known; the newer group."""
-    spec, lock = decode_object(cached.spec), cached.read_lock()
-    return (
-        lock is not None and (lock.holder == LOCK_HOLDER or bool(restore_holding(lock))),
-        bool(spec.get("backup")),
-        bool(spec.get("connection") or cached.raw_status().get("phase")),
-        API_VERSIONS.index(cached.api_version),
-    )
+    """Return the sort key for twins. The document with the greater key takes effect."""
+    spec = decode_object(cached.spec)
+    lock = cached.read_lock()
+    has_active_run = lock is not None and (lock.holder == LOCK_HOLDER or bool(restore_holding(lock)))
+    has_backup_spec = bool(spec.get("backup"))
+    has_known_servers = bool(spec.get("connection") or cached.raw_status().get("phase"))
+    group_index = API_VERSIONS.index(cached.api_version)  # the newer group is last
+    return has_active_run, has_backup_spec, has_known_servers, group_index

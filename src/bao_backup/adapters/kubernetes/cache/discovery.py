@@ -1,6 +1,6 @@
-"""Reads what surrounds a manager: the installed CRDs, foreign admission policies, the OpenBao operator.
+"""Discovers the installed CRDs, third-party admission policies, and the OpenBao operator.
 
-A manager has no rights for these. Only `check --kubernetes` asks, with the rights of its user.
+The manager has no permission to read these. Only `check --kubernetes` does so, with its user's permissions.
 """
 
 from __future__ import annotations
@@ -29,76 +29,89 @@ _ADMISSION = "admissionregistration.k8s.io/v1"
 _POLICIES = (_ADMISSION, "validatingadmissionpolicies")
 _BINDINGS = (_ADMISSION, "validatingadmissionpolicybindings")
 _WEBHOOKS = ((_ADMISSION, "validatingwebhookconfigurations"), (_ADMISSION, "mutatingwebhookconfigurations"))
-#: Its provisioner makes no backups.
+#: Excludes the operator's provisioner, which takes no backups.
 _CONTROLLERS = f"{APP_NAME}=openbao-operator,app.kubernetes.io/component!=provisioner"
-#: What a manager writes.
+#: The kinds that a manager writes.
 _WRITTEN = (*CLUSTER_KINDS, *RESTORE_KINDS, JOBS, SERVICE_ACCOUNTS, NETWORK_POLICIES, LEASES)
 
 
 async def read_definition(api: KubernetesApi, kind: Kind) -> Definition:
-    """The CRD of a kind that is served."""
-    (group, _, version), plural = kind[0].partition("/"), kind[1]
+    """Fetch the installed CRD of a served kind, and list the spec fields of ours that it would prune."""
+    api_version, plural = kind
+    group, _, version = api_version.partition("/")
     installed = await api.get(DEFINITIONS, "", f"{plural}.{group}")
     dropped = _dropped(_spec_of(crds()[plural], version), _spec_of(installed, version), "spec")
     return Definition(name=f"{plural}.{group}", dropped=tuple(dropped))
 
 
 def _spec_of(crd: Json, version: str) -> Json:
-    schema = next(each for each in crd["spec"]["versions"] if each["name"] == version)["schema"]
+    schema = next(entry for entry in crd["spec"]["versions"] if entry["name"] == version)["schema"]
     root = schema["openAPIV3Schema"]
     spec: Json = root.get("properties", {}).get("spec", root)
     return spec
 
 
 def _dropped(ours: Json, installed: Json, path: str) -> Iterator[str]:
-    theirs = installed.get("properties", {})
+    """Yield the path of each field in the `expected` schema that the `installed` schema would prune."""
+    installed_fields = installed.get("properties", {})
     for name, schema in ours.get("properties", {}).items():
-        if name in theirs:
-            yield from _dropped(schema, theirs[name], f"{path}.{name}")
+        if name in installed_fields:
+            yield from _dropped(schema, installed_fields[name], f"{path}.{name}")
         elif not installed.get(KEPT):
             yield f"{path}.{name}"
 
 
 async def foreign_policies(api: KubernetesApi) -> list[ForeignPolicy]:
-    """The policies with a binding, and the webhooks. Their selectors are not applied."""
-    found = []
+    """List the third-party webhooks and bound admission policies that match what a manager writes.
+
+    Their selectors are not evaluated.
+    """
+    policies = []
     if await api.serves(_POLICIES):
-        bound = {each["spec"].get("policyName") async for each in api.list(_BINDINGS)}
+        bound_names = {binding["spec"].get("policyName") async for binding in api.list(_BINDINGS)}
         async for policy in api.list(_POLICIES, labelSelector=f"{APP_NAME}!={OURS}"):
-            name, spec = policy["metadata"]["name"], policy["spec"]
+            name = policy["metadata"]["name"]
+            spec = policy["spec"]
             resources = _seen_by(spec["matchConstraints"].get("resourceRules") or ())
-            if resources and name in bound:
+            if resources and name in bound_names:
                 expressions = (
-                    each["expression"]
-                    for part in ("variables", "validations")
-                    for each in spec.get(part) or ()
+                    entry["expression"]
+                    for section in ("variables", "validations")
+                    for entry in spec.get(section) or ()
                 )
-                asks = CLUSTER_KINDS[0][1] in resources and any("authorizer." in each for each in expressions)
-                found.append(ForeignPolicy(name=name, resources=resources, asks_for_rights=asks))
+                uses_authorizer = CLUSTER_KINDS[0][1] in resources and any(
+                    "authorizer." in text for text in expressions
+                )
+                policies.append(
+                    ForeignPolicy(name=name, resources=resources, asks_for_rights=uses_authorizer)
+                )
     for kind in _WEBHOOKS:
         async for webhooks in api.list(kind):
-            rules = [rule for each in webhooks.get("webhooks") or () for rule in each.get("rules") or ()]
+            rules = [rule for hook in webhooks.get("webhooks") or () for rule in hook.get("rules") or ()]
             if resources := _seen_by(rules):
-                found.append(
+                policies.append(
                     ForeignPolicy(name=f"the webhook {webhooks['metadata']['name']}", resources=resources)
                 )
-    return found
+    return policies
 
 
 def _seen_by(rules: Iterable[Json]) -> tuple[str, ...]:
-    """The plurals of what a manager writes and one of these rules matches."""
-    seen = (
-        plural
-        for rule in rules
-        for version, plural in _WRITTEN
-        if {"*", version.rpartition("/")[0]} & {*rule.get("apiGroups", ())}
-        and {"*", plural} & {each.partition("/")[0] for each in rule.get("resources", ())}
-    )
-    return tuple(sorted(set(seen)))
+    """Return the plural names of the resources that a manager writes and that any of the rules match."""
+    matched: set[str] = set()
+    for rule in rules:
+        groups = set(rule.get("apiGroups", ()))
+        for api_version, plural in _WRITTEN:
+            group = api_version.rpartition("/")[0]
+            if "*" not in groups and group not in groups:
+                continue
+            resources = {resource.partition("/")[0] for resource in rule.get("resources", ())}
+            if "*" in resources or plural in resources:
+                matched.add(plural)
+    return tuple(sorted(matched))
 
 
 async def running_operators(api: KubernetesApi) -> list[str]:
-    """The Deployments of the OpenBao operator that have replicas, as "NAMESPACE/NAME"."""
+    """List the OpenBao operator's Deployments that have replicas, as "NAMESPACE/NAME"."""
     return [
         f"{deployment['metadata']['namespace']}/{deployment['metadata']['name']}"
         async for deployment in api.list(DEPLOYMENTS, labelSelector=_CONTROLLERS)

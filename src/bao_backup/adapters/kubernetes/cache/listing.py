@@ -1,4 +1,4 @@
-"""Lists all that the manager looks at: Jobs, its memory, and the documents of each installed group."""
+"""Lists everything the manager caches: Jobs, state Leases, and the documents of each installed group."""
 
 from __future__ import annotations
 
@@ -21,27 +21,28 @@ from bao_backup.adapters.kubernetes.cache.jobs import SELECTOR
 from bao_backup.adapters.kubernetes.cache.state_lease import MEMORY_SELECTOR
 from bao_backup.core.errors.kubernetes import KubernetesDeniedError, KubernetesError, KubernetesMissingError
 
-#: What one list or watch covers: a kind in a namespace ("": in all).
+#: What one list or watch covers: a kind in a namespace ("" for all namespaces).
 Scope = tuple[Kind, str]
 
 
 class Listing:
-    """One pass over the namespaces. `see` is called with the kind and the body of each object."""
+    """One list pass over the namespaces. `on_object` is called with the kind and body of each object."""
 
     def __init__(self, api: KubernetesApi, see: Callable[[Kind, Mapping[str, Any]], None]) -> None:
         self._api = api
         self._see = see
         #: The kinds of documents that could be listed.
         self.kinds: set[Kind] = set()
-        #: What to watch, and the version of its list. Empty: the kind was served only in other namespaces.
+        #: The scopes to watch, each with its list's resourceVersion. That is empty if the kind was served
+        #: only while other namespaces were listed.
         self.versions: dict[Scope, str] = {}
-        #: The lists that were denied.
+        #: The scopes whose list request was denied.
         self.denied: list[Scope] = []
-        #: namespace -> why it, or one of its groups, could not be listed
+        #: By namespace: why it, or one of its API groups, could not be listed.
         self.refused: dict[str, KubernetesError] = {}
 
     async def run(self, namespaces: Sequence[str]) -> None:
-        """List them. Raises the last namespace's error if no clusters could be listed at all."""
+        """List all namespaces. Raise the last one's error if no clusters could be listed at all."""
         for namespace in namespaces:
             try:
                 await self._namespace(namespace)
@@ -53,18 +54,18 @@ class Listing:
             self.versions.setdefault(scope, "")
 
     async def _namespace(self, namespace: str) -> None:
-        # Clusters last: without the right to list Jobs, a cluster would seem to have none.
+        # Clusters last: without permission to list Jobs, a cluster would seem to have none.
         with self._noting_denial((JOBS, namespace)):
             self.versions[JOBS, namespace] = await self._list(JOBS, namespace, SELECTOR)
-        with suppress(KubernetesDeniedError):  # an older Role: the memory is in the annotation
+        with suppress(KubernetesDeniedError):  # with an older Role, the state is in the annotation
             await self._list(LEASES, namespace, MEMORY_SELECTOR)
         denied: list[KubernetesError] = []
         missing: list[KubernetesError] = []
-        for restores, clusters in zip(RESTORE_KINDS, CLUSTER_KINDS, strict=True):
+        for restore_kind, cluster_kind in zip(RESTORE_KINDS, CLUSTER_KINDS, strict=True):
             try:
                 with suppress(KubernetesMissingError):
-                    await self._documents(restores, namespace)
-                await self._documents(clusters, namespace)
+                    await self._documents(restore_kind, namespace)
+                await self._documents(cluster_kind, namespace)
             except KubernetesDeniedError as error:
                 denied.append(error)
             except KubernetesMissingError as error:
@@ -91,7 +92,7 @@ class Listing:
 
 
 async def list_scope(api: KubernetesApi, scope: Scope, selector: str, see: Callable[[Json], None]) -> str:
-    """Call `see` with each object. Returns the version of the list."""
+    """Call `on_object` with each object in the scope. Return the list's resourceVersion."""
     async for page in api.pages(*scope, labelSelector=selector):
         for body in page.get("items") or ():
             see(body)

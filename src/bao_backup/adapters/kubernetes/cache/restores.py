@@ -41,26 +41,25 @@ class CachedRestore(NamedTuple):
     name: str
     uid: str
     generation: int
-    #: resourceVersion
     version: str
     created: datetime
     #: Whether it is being deleted.
     leaving: bool
-    #: Whether it comes from a backup of Kubernetes, or from the other group.
+    #: Whether it was restored from a Kubernetes backup, or migrated from the other API group.
     copied: bool
     #: The cluster that it may write to. The name is empty if it is finished or will never begin.
     place: Place
     spec: bytes
     status: bytes
     api_version: str
-    #: The hosts that its target may ask over plain HTTP.
+    #: The hosts that its target may reach over plain HTTP.
     plain_http: tuple[str, ...] = ()
     #: Whether it was applied with `spec.initialize`, and the API server dropped that field.
     initialize_pruned: bool = False
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Self:
-        """Make it from the API server's object."""
+        """Create the entry from the API server's object."""
         metadata = body["metadata"]
         created = metadata.get("creationTimestamp")
         return cls(
@@ -82,7 +81,7 @@ class CachedRestore(NamedTuple):
 
     @property
     def kind(self) -> Kind:
-        """Its kind, in its group."""
+        """The API version and plural resource name."""
         return self.api_version, RESTORES[1]
 
     @property
@@ -92,22 +91,22 @@ class CachedRestore(NamedTuple):
         return cluster if isinstance(cluster, str) else ""
 
     def raw_status(self) -> dict[str, Any]:
-        """The decoded `status`. Empty if it is missing."""
+        """Decode `status`; empty if it is missing."""
         return decode_object(self.status)
 
     def read_status(self) -> RestoreStatus:
-        """Read `status`. Fields that are not valid are ignored."""
+        """Parse `status`, ignoring invalid fields."""
         return read_restore_status(self.raw_status())
 
     def read_document(self) -> tuple[OpenBaoRestore | None, tuple[Problem, ...]]:
-        """The document, or its problems."""
-        names: dict[str, Any] = {"name": self.name, "namespace": self.namespace, "uid": self.uid}
+        """Parse the document. Return it, or None and its problems."""
+        metadata: dict[str, Any] = {"name": self.name, "namespace": self.namespace, "uid": self.uid}
         if self.created != LONG_AGO:
-            names["creationTimestamp"] = self.created.isoformat()
+            metadata["creationTimestamp"] = self.created.isoformat()
         document = {
             "apiVersion": self.api_version,
             "kind": "OpenBaoRestore",
-            "metadata": names | {"generation": self.generation},
+            "metadata": metadata | {"generation": self.generation},
             "spec": with_plain_http(msgspec.json.decode(self.spec), "source", self.plain_http),
             "status": self.raw_status(),
         }
@@ -141,7 +140,7 @@ class RestoreCache:
         self._uids: dict[tuple[str, str, str], str] = {}
 
     def take(self, body: Mapping[str, Any]) -> bool:
-        """Store the object unless a newer version is cached; returns whether it was stored."""
+        """Store the object if it is newer than the cached version. Return whether it was stored."""
         new = CachedRestore.of(body)._replace(plain_http=self._plain_http)
         old = self._restores.get(new.uid)
         if old is not None and not is_newer(new.version, old.version):
@@ -151,7 +150,8 @@ class RestoreCache:
         if old is None or old.place != new.place:
             if old is not None:
                 self._end(old)
-            if new.place[1]:
+            _, cluster_name = new.place
+            if cluster_name:
                 unfinished = UnfinishedRestore(name=new.name, created=new.created)
                 self._unfinished.setdefault(new.place, {})[new.uid] = unfinished
         return True
@@ -161,38 +161,43 @@ class RestoreCache:
         old = self._restores.pop(uid, None)
         if old is not None:
             self._end(old)
-            if self._uids.get(key := (old.api_version, old.namespace, old.name)) == uid:
+            key = (old.api_version, old.namespace, old.name)
+            if self._uids.get(key) == uid:
                 del self._uids[key]
         return old
 
     def repeats_another(self, restore: CachedRestore) -> bool:
-        """Whether the other group had a restore of this name first. At the same time, the older group has."""
+        """Return whether the other API group has an earlier restore of this name.
+
+        The older group wins ties.
+        """
         keys = ((version, restore.namespace, restore.name) for version in API_VERSIONS)
-        named = [self._restores[self._uids[key]] for key in keys if key in self._uids]
-        return min(named, key=lambda each: each.created, default=restore).api_version != restore.api_version
+        twins = [self._restores[self._uids[key]] for key in keys if key in self._uids]
+        earliest = min(twins, key=lambda twin: twin.created, default=restore)
+        return earliest.api_version != restore.api_version
 
     def get(self, uid: str) -> CachedRestore | None:
-        """The restore of that uid."""
+        """Return the restore with this uid, or None."""
         return self._restores.get(uid)
 
     def of(self, place: Place) -> tuple[UnfinishedRestore, ...]:
-        """The unfinished restores of the cluster."""
+        """Return the cluster's unfinished restores."""
         return tuple(self._unfinished.get(place, {}).values())
 
     def uids_of(self, place: Place) -> tuple[str, ...]:
-        """The uids of the unfinished restores of the cluster."""
+        """Return the uids of the cluster's unfinished restores."""
         return tuple(self._unfinished.get(place, {}))
 
     def uids(self) -> set[str]:
-        """The uids of all restores."""
+        """Return the uids of all restores."""
         return set(self._restores)
 
     def all(self) -> list[CachedRestore]:
-        """All restores, finished ones included."""
+        """Return all restores, including finished ones."""
         return list(self._restores.values())
 
     def _end(self, old: CachedRestore) -> None:
-        there = self._unfinished.get(old.place, {})
-        there.pop(old.uid, None)
-        if not there:
+        unfinished = self._unfinished.get(old.place, {})
+        unfinished.pop(old.uid, None)
+        if not unfinished:
             self._unfinished.pop(old.place, None)

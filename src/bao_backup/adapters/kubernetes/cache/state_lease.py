@@ -1,6 +1,6 @@
-"""The Lease that holds the manager's memory of a cluster, where the installed CRD has no room for it.
+"""The Lease that stores the manager's state for a cluster if the installed CRD lacks fields for it.
 
-Nobody holds this Lease: it only carries annotations. The right to read Leases exposes no configuration.
+This Lease has no holder; it only carries annotations. Permission to read Leases exposes no configuration.
 """
 
 from __future__ import annotations
@@ -20,16 +20,14 @@ from bao_backup.adapters.kubernetes.api.objects import (
 )
 from bao_backup.adapters.kubernetes.cache.cluster import CachedCluster
 
-#: Selects these Leases, and not those that elect a leader.
+#: Selects state Leases, but not leader election Leases.
 MEMORY_SELECTOR = f"{MANAGED_BY}={OUR_MEMORY}"
 
 
 class Memory(NamedTuple):
-    """One such Lease."""
+    """The cache entry for one cluster's state Lease."""
 
-    #: The uid of its cluster.
     uid: str
-    #: resourceVersion
     version: str
     text: str
     #: The digest of the document's annotation when the Lease was written.
@@ -37,20 +35,25 @@ class Memory(NamedTuple):
 
     @classmethod
     def of(cls, body: Mapping[str, Any]) -> Self:
-        """Make it from the API server's object."""
+        """Create the entry from the API server's object."""
         metadata = body["metadata"]
-        notes = metadata.get("annotations") or {}
+        annotations = metadata.get("annotations") or {}
         uid = metadata["name"].removeprefix(lease_name(""))
-        return cls(uid, metadata["resourceVersion"], notes.get(MEMORY, ""), notes.get(MEMORY_REPLACES, ""))
+        return cls(
+            uid,
+            metadata["resourceVersion"],
+            annotations.get(MEMORY, ""),
+            annotations.get(MEMORY_REPLACES, ""),
+        )
 
 
 def lease_name(uid: str) -> str:
-    """The name of the Lease of the cluster with this uid."""
+    """Return the name of the state Lease for the cluster with this uid."""
     return f"{OUR_MEMORY}-{uid}"
 
 
 def lease_of(cached: CachedCluster, text: str) -> Json:
-    """The Lease with this memory. It is deleted with its cluster."""
+    """Build the manifest of the cluster's state Lease, which is garbage-collected with the cluster."""
     owner = {"apiVersion": cached.api_version, "kind": "OpenBaoCluster", "name": cached.name}
     return {
         "apiVersion": "coordination.k8s.io/v1",
@@ -66,9 +69,9 @@ def lease_of(cached: CachedCluster, text: str) -> Json:
 
 
 def with_memory(cached: CachedCluster, memory: Memory | None) -> CachedCluster:
-    """The cluster with the memory of its Lease, unless its annotation was written later.
+    """Return the cluster with the state from its Lease, unless its own annotation is newer.
 
-    A manager that may not write Leases, or an earlier release, writes the annotation alone.
+    An older release, or a manager without permission to write Leases, writes only the annotation.
     """
     if memory is None or (cached.uid in cached.memory and _digest(cached.memory) != memory.replaces):
         return cached._replace(newer_memory=None)

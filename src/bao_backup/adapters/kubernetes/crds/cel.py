@@ -1,11 +1,10 @@
-"""Renders the rules of documents in CEL, for `x-kubernetes-validations`.
+"""Renders document validation rules as CEL, for `x-kubernetes-validations`.
 
-`self` is the part that a rule belongs to, with the defaults that the API server has filled in.
+`self` is the value that a rule is attached to, after the API server has applied defaults.
 
-Rules in CEL for what the reader checks with its calendar: the values in a schedule, and time zones.
-
-They refuse nothing that the reader accepts. Each is a plain rule of one field that never ends in an error,
-because the API server waives only such rules for a stored value that an update leaves unchanged.
+Schedules and time zones get extra rules, which reject nothing that the parser accepts. Each applies to a
+single field and never fails to evaluate, because only such rules are waived (ratcheted) when an update leaves
+the stored value unchanged.
 """
 
 from __future__ import annotations
@@ -49,7 +48,7 @@ _EVERY = r"@every +\+?(?:[0-9.]+(?:ns|us|ms|s|m|h|d|w))+"
 
 
 def validation_of_text(rule: TextRule) -> dict[str, str]:
-    """The rule of a single text; an empty text passes."""
+    """Build the validation for a string field. An empty string always passes."""
     matches = f"self.matches(r'^(?:{rule.pattern})$')"
     if rule.excluded:
         matches = f"({matches} && !self.matches(r'{rule.excluded}'))"
@@ -57,13 +56,13 @@ def validation_of_text(rule: TextRule) -> dict[str, str]:
 
 
 def validation_of_part(struct: type[Value], rule: Rule) -> dict[str, str]:
-    """A rule between the fields of a part."""
-    place = {"fieldPath": f".{rule.field}"} if rule.field else {}
-    return {"rule": cel(struct, rule.condition), "message": rule.expected} | place
+    """Build the validation for a rule that relates several fields of a struct."""
+    field_path = {"fieldPath": f".{rule.field}"} if rule.field else {}
+    return {"rule": cel(struct, rule.condition), "message": rule.expected} | field_path
 
 
 def cel(struct: type[Value], condition: Condition) -> str:  # noqa: PLR0911 - one for each kind
-    """The condition as an expression about `self`, which is of this struct."""
+    """Render the condition as a CEL expression in which `self` has the type `struct`."""
     match condition:
         case Not(condition=inner):
             return f"!{_operand(struct, inner)}"
@@ -86,74 +85,84 @@ def cel(struct: type[Value], condition: Condition) -> str:  # noqa: PLR0911 - on
         case ExactlyOne(fields=(first, second)):
             return f"{_given(struct, first)} != {_given(struct, second)}"
         case ExactlyOne(fields=fields):
-            return f"[{', '.join(_given(struct, each) for each in fields)}].filter(each, each).size() == 1"
+            tests = ", ".join(_given(struct, name) for name in fields)
+            return f"[{tests}].filter(each, each).size() == 1"
     raise InternalError("render a rule in CEL", f"{type(condition).__name__} has no expression")
 
 
 def _about_map(condition: EachKey | EachValue | AtMost) -> str:
-    """A condition of all entries of a map, which holds where the map is absent."""
-    place = f"self.{condition.field}"
+    """Render a condition on all entries of a map. It is true if the map is absent."""
+    accessor = f"self.{condition.field}"
     match condition:
         case EachKey(pattern=pattern, excluded=excluded):
-            also = f" && !key.matches(r'{excluded}')" if excluded else ""
-            test = f"{place}.all(key, key.matches(r'^(?:{pattern})$'){also})"
+            exclusion = f" && !key.matches(r'{excluded}')" if excluded else ""
+            test = f"{accessor}.all(key, key.matches(r'^(?:{pattern})$'){exclusion})"
         case EachValue(pattern=pattern):
-            test = f"{place}.all(key, {place}[key].matches(r'^(?:{pattern})$'))"
-        case AtMost(characters=most):
-            test = f"{place}.map(key, key.size() + {place}[key].size()).sum() <= {most}"
-    return f"!has({place}) || {test}"
+            test = f"{accessor}.all(key, {accessor}[key].matches(r'^(?:{pattern})$'))"
+        case AtMost(characters=max_length):
+            test = f"{accessor}.map(key, key.size() + {accessor}[key].size()).sum() <= {max_length}"
+    return f"!has({accessor}) || {test}"
 
 
 def _operand(struct: type[Value], condition: Condition) -> str:
-    """The condition, in brackets if they are necessary beside another operator."""
-    text = cel(struct, condition)
-    return f"({text})" if isinstance(condition, _COMPOUND) else text
+    """Render the condition as an operand, in parentheses if it is compound."""
+    expression = cel(struct, condition)
+    return f"({expression})" if isinstance(condition, _COMPOUND) else expression
 
 
 def _one_of(struct: type[Value], name: str, values: tuple[str, ...]) -> str:
+    """Render a test that the field, or its default if it is absent, has one of the values."""
     field = _fields(struct)[name]
-    is_choice = isinstance(field.kind, inspect.EnumType)
-    texts = [f"'{each}'" for value in values for each in (spellings_of(value) if is_choice else (value,))]
-    is_one = f"self.{name} == {texts[0]}" if len(texts) == 1 else f"self.{name} in [{', '.join(texts)}]"
+    is_enum = isinstance(field.kind, inspect.EnumType)
+    literals: list[str] = []
+    for value in values:
+        spellings = spellings_of(value) if is_enum else (value,)
+        literals += [f"'{spelling}'" for spelling in spellings]
+    test = (
+        f"self.{name} == {literals[0]}" if len(literals) == 1 else f"self.{name} in [{', '.join(literals)}]"
+    )
     if field.always_there:
-        return is_one
-    return f"!has(self.{name}) || {is_one}" if field.default in values else f"has(self.{name}) && {is_one}"
+        return test
+    return f"!has(self.{name}) || {test}" if field.default in values else f"has(self.{name}) && {test}"
 
 
 def _given(struct: type[Value], path: str) -> str:
-    """An expression that is true if the field at the path is set and not empty."""
-    place, tests = "self", []
-    *parents, last = path.split(".")
+    """Render a test that the field at `path` is set and not empty."""
+    accessor = "self"
+    tests = []
+    *parents, leaf = path.split(".")
     for parent in parents:
-        place = f"{place}.{parent}"
-        tests.append(f"has({place})")
+        accessor = f"{accessor}.{parent}"
+        tests.append(f"has({accessor})")
         struct = _struct_of(_fields(struct)[parent].kind)
-    field = _fields(struct)[last]
-    place = f"{place}.{last}"
+    field = _fields(struct)[leaf]
+    accessor = f"{accessor}.{leaf}"
     if not field.always_there or parents:
-        tests.append(f"has({place})")
+        tests.append(f"has({accessor})")
     match field.kind:
         case inspect.StrType():
-            tests.append(f"{place} != ''")
+            tests.append(f"{accessor} != ''")
         case inspect.BoolType():
-            tests.append(place)
+            tests.append(accessor)
         case inspect.VarTupleType() | inspect.DictType():
-            tests.append(f"{place}.size() > 0")
+            tests.append(f"{accessor}.size() > 0")
     return tests[0] if len(tests) == 1 else f"({' && '.join(tests)})"
 
 
 def _text_at(struct: type[Value], path: str) -> str:
-    """The text of the field at the path. Empty if it, or a part on its path, is absent."""
-    place, tests = "self", []
+    """Render the string value of the field at `path`; empty if it or one of its parents is absent."""
+    accessor = "self"
+    tests = []
     for name in path.split("."):
-        field, place = _fields(struct)[name], f"{place}.{name}"
+        field = _fields(struct)[name]
+        accessor = f"{accessor}.{name}"
         if not field.always_there:
-            tests.append(f"has({place})")
+            tests.append(f"has({accessor})")
         if isinstance(field.kind, inspect.StructType):
             struct = _struct_of(field.kind)
     if isinstance(field.kind, inspect.EnumType):
-        place += ".lowerAscii()"
-    return f"({' && '.join(tests)} ? {place} : '')" if tests else place
+        accessor += ".lowerAscii()"
+    return f"({' && '.join(tests)} ? {accessor} : '')" if tests else accessor
 
 
 #: Conditions whose expression has an operator of its own.
@@ -169,15 +178,15 @@ class _Field(NamedTuple):
 
 @cache
 def _fields(struct: type[Value]) -> dict[str, _Field]:
-    """The fields of a struct, by their names in documents."""
-    described = struct_info(struct)
+    """Return the fields of a struct, by their names in documents."""
+    info = struct_info(struct)
     return {
         field.encode_name: _Field(
             kind=_bare(field.type),
             default=None if field.default is NODEFAULT else field.default,
             always_there=field.required or _is_stored(field.type),
         )
-        for field in described.fields
+        for field in info.fields
     }
 
 
@@ -186,12 +195,12 @@ def _is_stored(kind: inspect.Type) -> bool:
 
 
 def _bare(kind: inspect.Type) -> inspect.Type:
-    """The type without its annotations, and without None."""
+    """Strip `Annotated` and `| None` from a type."""
     match kind:
         case inspect.Metadata(type=inner):
             return _bare(inner)
         case inspect.UnionType(types=types):
-            return _bare(next(each for each in types if not isinstance(each, inspect.NoneType)))
+            return _bare(next(member for member in types if not isinstance(member, inspect.NoneType)))
     return kind
 
 
@@ -202,16 +211,16 @@ def _struct_of(kind: inspect.Type) -> type[Value]:
 
 
 def calendar_validations(rule: TextRule) -> list[dict[str, str]]:
-    """The further rules of a text field with this rule. Most have none."""
+    """Return the extra validations for a schedule or time zone field; none for other fields."""
     if rule is check_schedule:
-        # The reader takes any white space, so only texts of plain characters are judged.
+        # The parser accepts any whitespace, so only strings of printable ASCII are checked.
         test = f"!self.matches(r'^[ -~]+$') || self.matches(r'{schedule_pattern()}')"
         return [{"rule": test, "message": _EXPECTED_VALUES}]
     if rule is check_time_zone:
         zones = ", ".join(
             f"'{name}'" for name in sorted(files("tzdata").joinpath("zones").read_text().split())
         )
-        # Machines have the database a second and third time in these folders.
+        # Systems keep further copies of the time zone database under posix/ and right/.
         return [
             {"rule": f"self.matches(r'^(?:posix|right)/') || self in [{zones}]", "message": rule.expected}
         ]
@@ -219,7 +228,7 @@ def calendar_validations(rule: TextRule) -> list[dict[str, str]]:
 
 
 def schedule_pattern() -> str:
-    """The pattern of schedules whose values are all in range, for Python and for RE2."""
+    """Return a pattern, valid in Python and RE2, for schedules whose values are all in range."""
     fields = (
         _field(r"0*[1-5]?[0-9]"),
         _field(r"0*(?:1?[0-9]|2[0-3])"),
@@ -231,5 +240,6 @@ def schedule_pattern() -> str:
 
 
 def _field(value: str, more: str = "") -> str:
+    """Return the pattern for one cron field: a list of values, ranges or `*`, each with an optional step."""
     item = rf"(?:(?:\*|{value}(?:-{value})?){_STEP}{more})"
     return rf"{item}(?:,{item})*"

@@ -1,6 +1,6 @@
 """The CRDs `OpenBaoCluster` and `OpenBaoRestore`, generated from the structs that parse the documents.
 
-Names, group and version are the existing operator's: where its CRDs are installed, these are not needed.
+Names, group and version match the OpenBao operator's: if its CRDs are installed, these are not needed.
 """
 
 from __future__ import annotations
@@ -26,12 +26,12 @@ _HEAD = "# Generated from the structs that parse the document, by `make manifest
 
 
 def crds() -> dict[str, dict[str, Any]]:
-    """Both CRDs, by their plural."""
+    """Build both CRDs, keyed by their plural name."""
     return {"openbaoclusters": cluster_crd(), "openbaorestores": restore_crd()}
 
 
 def cluster_crd() -> dict[str, Any]:
-    """The CRD `OpenBaoCluster`."""
+    """Build the CRD `OpenBaoCluster`."""
     status = schema_of(ClusterStatus, of_status=True)
     status["properties"]["backup"] = schema_of(BackupStatus, of_status=True)
     status["properties"]["conditions"] = status["properties"]["backup"]["properties"]["conditions"]
@@ -40,10 +40,10 @@ def cluster_crd() -> dict[str, Any]:
         _column("Schedule", "string", ".spec.backup.schedule"),
         _column("Last Backup", "date", ".status.backup.lastBackupTime"),
         _column("Failures", "integer", ".status.backup.consecutiveFailures"),
-        # Not a date: kubectl shows no time in the future.
+        # Not of type "date": kubectl cannot show a date in the future.
         _column("Next", "string", ".status.backup.nextScheduledBackup"),
         _column("Age", "date", ".metadata.creationTimestamp"),
-        # After the earlier columns, which scripts may read by position.
+        # These follow Age, because scripts may read the columns above by position.
         _column("Ready", "string", f"{_READY}.status"),
         _column("Reason", "string", f"{_READY}.reason"),
         _column("Backup Ready", "string", _REASON, wide=True),
@@ -54,7 +54,7 @@ def cluster_crd() -> dict[str, Any]:
 
 
 def restore_crd() -> dict[str, Any]:
-    """The CRD `OpenBaoRestore`."""
+    """Build the CRD `OpenBaoRestore`."""
     columns = [
         _column("Cluster", "string", ".spec.cluster"),
         _column("Phase", "string", ".status.phase"),
@@ -67,7 +67,7 @@ def restore_crd() -> dict[str, Any]:
 
 
 def to_yaml(crd: dict[str, Any]) -> str:
-    """The CRD as YAML. The same structs always give the same text."""
+    """Render the CRD as YAML, deterministically."""
     return _HEAD + yaml.dump(
         crd, Dumper=_Indented, sort_keys=False, allow_unicode=True, width=100, default_flow_style=False
     )

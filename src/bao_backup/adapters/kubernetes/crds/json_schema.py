@@ -1,4 +1,4 @@
-"""The documents' JSON Schema, for editors: made of the same structs as the CRDs."""
+"""The JSON Schema of documents, for editors, derived from the CRDs."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ _ANY_FIELDS = "x-kubernetes-preserve-unknown-fields"
 
 
 def document_schema() -> Schema:
-    """The schema of a file with OpenBaoCluster and OpenBaoRestore documents.
+    """Build the schema for a file of OpenBaoCluster and OpenBaoRestore documents.
 
-    In the parts that only bao-backup reads, unknown fields are errors, so that an editor marks typos. The
-    schema has no rules between several fields.
+    In the sections that only bao-backup reads, unknown fields are errors, so that an editor flags typos. The
+    schema has no cross-field rules.
     """
     return {
         "$schema": DIALECT,
@@ -40,14 +40,14 @@ def _document(crd: Schema) -> Schema:
 
 
 def _plain(schema: Schema) -> Schema:
-    """The schema without Kubernetes' own keywords. Objects with known fields allow no other fields."""
-    plain = {name: value for name, value in schema.items() if not name.startswith("x-kubernetes-")}
+    """Strip the `x-kubernetes-` keywords, and forbid unknown fields unless the CRD preserves them."""
+    converted = {name: value for name, value in schema.items() if not name.startswith("x-kubernetes-")}
     if "properties" in schema:
-        plain["properties"] = {name: _plain(value) for name, value in schema["properties"].items()}
+        converted["properties"] = {name: _plain(value) for name, value in schema["properties"].items()}
         if not schema.get(_ANY_FIELDS):
-            plain["additionalProperties"] = False
+            converted["additionalProperties"] = False
     if isinstance(schema.get("items"), dict):
-        plain["items"] = _plain(schema["items"])
+        converted["items"] = _plain(schema["items"])
     if isinstance(schema.get("additionalProperties"), dict):
-        plain["additionalProperties"] = _plain(schema["additionalProperties"])
-    return plain
+        converted["additionalProperties"] = _plain(schema["additionalProperties"])
+    return converted

@@ -1,4 +1,4 @@
 """Derives the outcome of a run from its Job, its Pods and their Events.
 
-Pure functions of JSON: never a request, never a clock. Start with `outcome`.
+Pure functions over JSON, which never send a request or read a clock. Start with `outcome`.
 """

@@ -1,8 +1,8 @@
-"""Translates messages of kubelet, scheduler and API server: only they name the missing Secret.
+"""Parses the messages of the kubelet, the scheduler and the API server.
 
-No other module reads these texts. Texts as in Kubernetes 1.36: pkg/volume/secret, pkg/volume/projected,
-pkg/kubelet/kubelet_pods.go, plugin/pkg/admission/serviceaccount. An unknown text gets a general reason, and
-is quoted.
+Only these messages name details such as a missing Secret, and no other module parses them. They are as in
+Kubernetes 1.36: pkg/volume/secret, pkg/volume/projected, pkg/kubelet/kubelet_pods.go,
+plugin/pkg/admission/serviceaccount. An unknown message gets a generic reason, and is quoted.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ _OF_IMAGES = (
     "Failed to apply default image tag ",
     "Container image ",
 )
-#: Reasons of a waiting container that has no image, of pkg/kubelet/images.
+#: The waiting reasons of a container whose image is unavailable, from pkg/kubelet/images.
 IMAGE_REASONS = frozenset(
     {
         "ErrImagePull",
@@ -42,37 +42,37 @@ _NO_SERVICE_ACCOUNT = re.compile(r'\bserviceaccounts? "(?P<account>[^"]+)" not f
 
 
 def created_pod(text: str) -> str:
-    """The name of the Pod in a Job's Event `SuccessfulCreate`. Empty if there is none."""
-    created = _CREATED.fullmatch(text)
-    return created["pod"] if created is not None else ""
+    """Return the Pod name from the message of a `SuccessfulCreate` Event; empty if there is none."""
+    match = _CREATED.fullmatch(text)
+    return match["pod"] if match is not None else ""
 
 
 def marks_for_deletion(text: str) -> bool:
-    """Whether an Event `TaintManagerEviction` reports an eviction, and not that it was cancelled."""
+    """Return whether a `TaintManagerEviction` message reports an eviction, rather than its cancellation."""
     return text.startswith("Marking for deletion")
 
 
 def explain_mount(text: str, spec: PodSpec, run: str) -> RunExplanation:
-    """Explain an Event `FailedMount`. The Pod's spec shows which Secret belongs to a volume."""
-    account = _missing(text, run)
-    if account is not None:
-        return account
-    key = _NO_KEY_IN_VOLUME.search(text)
-    if key is not None:
-        volume = _VOLUME.search(text)
-        secrets = _secrets_of(spec, volume["volume"] if volume else "")
-        return _no_key(key["key"], " or ".join(secrets), run)
+    """Explain a `FailedMount` Event. The Pod's spec shows which Secret belongs to a volume."""
+    explanation = _missing(text, run)
+    if explanation is not None:
+        return explanation
+    key_match = _NO_KEY_IN_VOLUME.search(text)
+    if key_match is not None:
+        volume_match = _VOLUME.search(text)
+        secrets = _secrets_of(spec, volume_match["volume"] if volume_match else "")
+        return _no_key(key_match["key"], " or ".join(secrets), run)
     return RunExplanation(reason="VolumeNotMounted", summary=f"cannot start {run}: {quoted(text)}")
 
 
 def explain_container_config(text: str, run: str) -> RunExplanation:
     """Explain the state `CreateContainerConfigError` of a container."""
-    account = _missing(text, run)
-    if account is not None:
-        return account
-    key = _NO_KEY_IN_VARIABLE.search(text)
-    if key is not None:
-        return _no_key(key["key"], key["secret"], run)
+    explanation = _missing(text, run)
+    if explanation is not None:
+        return explanation
+    key_match = _NO_KEY_IN_VARIABLE.search(text)
+    if key_match is not None:
+        return _no_key(key_match["key"], key_match["secret"], run)
     return RunExplanation(reason="ContainerRefused", summary=f"cannot start {run}: {quoted(text)}")
 
 
@@ -85,7 +85,7 @@ def explain_image(text: str, image: str, run: str) -> RunExplanation:
 
 
 def explain_failure(text: str, image: str, run: str) -> RunExplanation | None:
-    """Explain a Pod that is gone by an Event about its container; None if the Event is too general."""
+    """Explain a deleted Pod's failure from an Event about its container; None if the Event is generic."""
     if text in _TOO_GENERAL:
         return None
     if text.startswith(_OF_IMAGES):
@@ -94,17 +94,18 @@ def explain_failure(text: str, image: str, run: str) -> RunExplanation | None:
 
 
 def explain_refused_pod(text: str, run: str) -> RunExplanation:
-    """Explain an Event `FailedCreate` of a Job."""
-    missing = _NO_SERVICE_ACCOUNT.search(text)
-    if missing is not None:
-        return _no_service_account(missing["account"], run)
-    why = _REFUSED.sub("", text, count=1)
+    """Explain a Job's `FailedCreate` Event."""
+    match = _NO_SERVICE_ACCOUNT.search(text)
+    if match is not None:
+        return _no_service_account(match["account"], run)
+    detail = _REFUSED.sub("", text, count=1)
     return RunExplanation(
-        reason="PodRefused", summary=f"cannot start {run}: the API server rejected the pod: {quoted(why)}"
+        reason="PodRefused", summary=f"cannot start {run}: the API server rejected the pod: {quoted(detail)}"
     )
 
 
 def _missing(text: str, run: str) -> RunExplanation | None:
+    """Explain a message about a missing Secret or ServiceAccount; None for any other message."""
     secret = _NO_SECRET.search(text)
     if secret is not None:
         return RunExplanation(
@@ -116,9 +117,9 @@ def _missing(text: str, run: str) -> RunExplanation | None:
 
 
 def _no_key(key: str, secret: str, run: str) -> RunExplanation:
-    where = f'the Secret "{secret}"' if secret else "the mounted Secret"
+    subject = f'the Secret "{secret}"' if secret else "the mounted Secret"
     return RunExplanation(
-        reason="SecretKeyNotFound", summary=f'cannot start {run}: {where} has no key "{key}"'
+        reason="SecretKeyNotFound", summary=f'cannot start {run}: {subject} has no key "{key}"'
     )
 
 
@@ -130,5 +131,5 @@ def _no_service_account(name: str, run: str) -> RunExplanation:
 
 
 def _secrets_of(spec: PodSpec, volume: str) -> tuple[str, ...]:
-    """The Secrets of the volume of this name."""
-    return next((each.secrets for each in spec.volumes or () if each.name == volume), ())
+    """Return the names of the Secrets that the named volume mounts."""
+    return next((entry.secrets for entry in spec.volumes or () if entry.name == volume), ())

@@ -1,4 +1,4 @@
-"""The fields that we read of a Job (batch/v1), and of Events (v1) about it and its Pods."""
+"""Structs and parsers for the fields we use of a Job (batch/v1), and of Events about it and its Pods."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Job(ObjectPart, frozen=True, kw_only=True):
 
     @property
     def started(self) -> datetime | None:
-        """When the Job controller, or else the API server, first saw it."""
+        """The Job's start time, or its creation time if the Job controller has not set one."""
         return self.status.start_time or self.metadata.creation_timestamp
 
     @property
@@ -65,9 +65,9 @@ class Job(ObjectPart, frozen=True, kw_only=True):
         return self.condition("Complete") or self.condition("Failed")
 
     def condition(self, kind: str) -> ConditionFact | None:
-        """The condition of this type, if it holds."""
-        found = find_condition(self.status.conditions, kind)
-        return found if found is not None and found.status == "True" else None
+        """Return the condition of this type if its status is True."""
+        condition = find_condition(self.status.conditions, kind)
+        return condition if condition is not None and condition.status == "True" else None
 
 
 class InvolvedObject(ObjectPart, frozen=True, kw_only=True):
@@ -85,7 +85,7 @@ class EventSeries(ObjectPart, frozen=True, kw_only=True):
 
 
 class Event(ObjectPart, frozen=True, kw_only=True):
-    """An Event of core/v1. The older recorder sets first and last time, the newer `eventTime`."""
+    """An Event of core/v1. The older recorder sets first and last timestamps, the newer `eventTime`."""
 
     metadata: ObjectMetadata = ObjectMetadata()
     involved_object: InvolvedObject = InvolvedObject()
@@ -99,46 +99,53 @@ class Event(ObjectPart, frozen=True, kw_only=True):
 
     @property
     def first(self) -> datetime:
-        """When it was seen first."""
+        """The time of the first occurrence."""
         return self.first_timestamp or self.event_time or self.metadata.creation_timestamp or self.last
 
     @property
     def last(self) -> datetime:
-        """When it was seen last."""
-        repeated = self.series.last_observed_time if self.series else None
-        times = (repeated, self.last_timestamp, self.event_time, self.first_timestamp)
+        """The time of the most recent occurrence."""
+        series_time = self.series.last_observed_time if self.series else None
+        times = (series_time, self.last_timestamp, self.event_time, self.first_timestamp)
         return max((time for time in times if time is not None), default=LONG_AGO)
 
 
 def read_job(job: JsonObject) -> Job:
-    """The Job's facts."""
+    """Parse a Job from its JSON."""
     return msgspec.convert(job, Job)
 
 
 def read_pods(job: Job, pods: Iterable[JsonObject]) -> tuple[Pod, ...]:
-    """The facts of those Pods that the Job owns, the oldest first."""
-    read = (msgspec.convert(pod, Pod) for pod in pods)
-    owned = (pod for pod in read if pod.metadata.is_owned_by(job.metadata.uid))
+    """Parse the Pods, and return those that the Job owns, oldest first."""
+    parsed = (msgspec.convert(pod, Pod) for pod in pods)
+    owned = (pod for pod in parsed if pod.metadata.is_owned_by(job.metadata.uid))
     return tuple(sorted(owned, key=lambda pod: pod.metadata.creation_timestamp or LONG_AGO))
 
 
 def read_events(job: Job, pods: Iterable[Pod], events: Iterable[JsonObject]) -> tuple[Event, ...]:
-    """The facts of the Events about the Job and its Pods, the oldest first.
+    """Parse the Events, and return those about the Job and its Pods, oldest first.
 
     Deleted Pods are recognised by their names. An earlier Job may have had the same shortened name, so Events
     from before this Job are ignored.
     """
     uids = {job.metadata.uid, *(pod.metadata.uid for pod in pods)}
-    since = job.metadata.creation_timestamp or LONG_AGO
-    kept = list[Event]()
-    for event in (msgspec.convert(each, Event) for each in events):
-        about = event.involved_object
-        of_gone_pod = len(uids) == 1 and about.kind == "Pod" and _is_pod_name(about.name, job.metadata.name)
-        if about.uid in uids or (of_gone_pod and event.last >= since):
-            kept.append(event)
-    return tuple(sorted(kept, key=lambda event: event.last))
+    job_created = job.metadata.creation_timestamp or LONG_AGO
+    has_no_pods = len(uids) == 1
+    related: list[Event] = []
+    for body in events:
+        event = msgspec.convert(body, Event)
+        subject = event.involved_object
+        is_deleted_pod = (
+            has_no_pods and subject.kind == "Pod" and _is_pod_name(subject.name, job.metadata.name)
+        )
+        if subject.uid in uids or (is_deleted_pod and event.last >= job_created):
+            related.append(event)
+    return tuple(sorted(related, key=lambda event: event.last))
 
 
 def _is_pod_name(pod: str, job: str) -> bool:
-    """A Job's Pods have its name, a hyphen (both cut to 58 characters), and five random ones."""
+    """Return whether the Job controller could have generated this Pod name for the Job.
+
+    It takes the Job's name and a hyphen, truncated to 58 characters, and adds five random ones.
+    """
     return pod[:-5] == f"{job}-"[:58]

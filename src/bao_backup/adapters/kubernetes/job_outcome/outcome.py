@@ -43,34 +43,37 @@ from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.run.outcome import Outcome, Result
 from bao_backup.core.run.result import decode_result, for_manager
 
-#: After this time, the Job of a Pod that cannot start without a correction is ended.
+#: A Job is terminated once its Pod has been unable to start for this long, for a permanent reason.
 START_LIMIT = timedelta(minutes=2)
-#: Most Pods run after this time, and cost no request. The others are asked why not.
+#: Most Pods are running after this time, and cost no request. Only the others are diagnosed.
 USUAL_START = timedelta(seconds=3)
-#: The grace period of a Pod without its own value.
+#: Kubernetes' default termination grace period.
 _USUAL_GRACE = timedelta(seconds=30)
 
 _TRIGGERS = {kind: trigger for trigger, kind in BACKUP_TYPES.items()}
 
 
 def is_finished(job: JsonObject) -> bool:
-    """Whether the Job's condition Complete or Failed holds. Fast: it is called for thousands of Jobs."""
+    """Return whether the Job is Complete or Failed. Skips parsing, as it is called for thousands of Jobs."""
     conditions = (job.get("status") or {}).get("conditions") or ()
-    return any(each["status"] == "True" and each["type"] in ("Complete", "Failed") for each in conditions)
+    return any(
+        condition["status"] == "True" and condition["type"] in ("Complete", "Failed")
+        for condition in conditions
+    )
 
 
 def is_ours(job: JsonObject) -> bool:
-    """Whether this program made the Job."""
+    """Return whether bao-backup created the Job."""
     labels = job["metadata"].get("labels") or {}
     return bool(labels.get(objects.MANAGED_BY) == objects.OURS)
 
 
 def is_held(job: JsonObject) -> bool:
-    """Whether this is our Job of a restore that was not released. It never had a pod."""
+    """Return whether this is our restore Job, still suspended and not released. It has never had a pod."""
     metadata = job["metadata"]
-    restores = (metadata.get("labels") or {}).get(objects.COMPONENT) == objects.RESTORE_COMPONENT
-    released = objects.RELEASED in (metadata.get("annotations") or {})
-    return is_ours(job) and restores and not released and _is_suspended(job)
+    is_restore = (metadata.get("labels") or {}).get(objects.COMPONENT) == objects.RESTORE_COMPONENT
+    is_released = objects.RELEASED in (metadata.get("annotations") or {})
+    return is_ours(job) and is_restore and not is_released and _is_suspended(job)
 
 
 def _is_suspended(job: JsonObject) -> bool:
@@ -78,128 +81,139 @@ def _is_suspended(job: JsonObject) -> bool:
 
 
 def needs_pods(job: JsonObject, now: datetime) -> bool:
-    """Whether the outcome of the Job depends on its Pods and Events."""
-    read = read_job(job)
-    if read.finished is not None:
+    """Return whether the Job's Pods and Events must be fetched to determine its outcome."""
+    parsed = read_job(job)
+    if parsed.finished is not None:
         return True
-    due = _pods_due(read)
-    return due is not None and now >= due
+    check_at = _pods_due(parsed)
+    return check_at is not None and now >= check_at
 
 
 def hung(job: JsonObject, pods: Iterable[JsonObject], now: datetime) -> bool:
-    """Whether the Job cannot finish because its node is lost: its remaining Pods should be deleted by now."""
-    read = read_job(job)
-    return _is_hung(read, read_pods(read, pods), now)
+    """Return whether the Job cannot finish because its remaining Pods are stuck on a lost node."""
+    parsed = read_job(job)
+    return _is_hung(parsed, read_pods(parsed, pods), now)
 
 
 def could_not_start(
     job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject], now: datetime
 ) -> tuple[str, str] | None:
-    """Reason and message with which the unfinished Job must be ended now; None as long as it may go on.
+    """Return the reason and message to terminate the unfinished Job with, or None if it may continue.
 
-    The Job must be ended if its Pod has not started within two minutes, for a reason that somebody must
-    correct. A Job whose container runs or ran is never ended.
+    A Job is terminated if a permanent problem has kept its Pod from starting for `START_TIMEOUT`, but never
+    once its container has started.
     """
-    read = read_job(job)
-    failure = _start_failure(read, pods, events)
+    parsed = read_job(job)
+    failure = _start_failure(parsed, pods, events)
     if failure is None or not failure.lasting or now < failure.since + START_LIMIT:
         return None
-    return failure.explanation.reason, _message(read, failure.explanation)
+    return failure.explanation.reason, _message(parsed, failure.explanation)
 
 
 def awaits_pod(job: JsonObject, now: datetime) -> bool:
-    """Whether the unfinished Job should have a running Pod by now, and has none."""
-    read = read_job(job)
-    if read.status.ready or read.started is None or _is_suspended(job):
+    """Return whether the unfinished Job should have a running Pod by now, but has none."""
+    parsed = read_job(job)
+    if parsed.status.ready or parsed.started is None or _is_suspended(job):
         return False
-    return read.condition("FailureTarget") is None and now >= read.started + USUAL_START
+    return parsed.condition("FailureTarget") is None and now >= parsed.started + USUAL_START
 
 
 def why_pending(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> Blocked | None:
-    """Why the Pod of the unfinished Job has not started so far, also if that may pass. None: unknown."""
-    read = read_job(job)
-    failure = _start_failure(read, pods, events)
+    """Return why the unfinished Job's Pod has not started, even if that is transient; None if unknown."""
+    parsed = read_job(job)
+    failure = _start_failure(parsed, pods, events)
     if failure is None:
         return None
     explanation = failure.explanation
-    message = explanation.message_of_pending_restore if _restores(read) else explanation.message
+    message = explanation.message_of_pending_restore if _restores(parsed) else explanation.message
     return Blocked(reason=explanation.reason, message=message)
 
 
 def _start_failure(job: Job, pods: Iterable[JsonObject], events: Iterable[JsonObject]) -> StartFailure | None:
+    """Return the start failure of a Job that is still waiting for its executor to start, if any."""
     owned = read_pods(job, pods)
     if job.finished is not None or job.metadata.deletion_timestamp is not None or job.status.ready:
         return None
     if any(has_run(job, pod) or pod.metadata.deletion_timestamp is not None for pod in owned):
         return None
     if not owned and job.status.active:
-        return None  # its Pod is not seen yet
+        return None  # its Pod is not visible yet
     return find_start_failure(job, owned[-1] if owned else None, read_events(job, owned, events))
 
 
 def run_of(job: JsonObject, pods: Iterable[JsonObject], events: Iterable[JsonObject], now: datetime) -> Run:
-    """The Job as a run: unfinished, or finished with its result.
+    """Convert the Job to a `Run`: unfinished, or finished with its result.
 
-    The result is the executor's termination message, or else the reason why we ended the Job, or else a
-    result from Job, Pods and Events. `now` is only used if none of them has a time.
+    The result is the executor's termination message, or else the reason why the manager terminated the Job,
+    or else inferred from the Job, Pods and Events. It is dated `now` only if none of them has a timestamp.
     """
-    read = read_job(job)
-    owned = read_pods(read, pods)
-    ours = is_ours(job)
-    name, uid = read.metadata.name, read.metadata.uid
-    if read.finished is None and not _is_hung(read, owned, now):
+    parsed = read_job(job)
+    owned_pods = read_pods(parsed, pods)
+    managed = is_ours(job)
+    name = parsed.metadata.name
+    uid = parsed.metadata.uid
+    if parsed.finished is None and not _is_hung(parsed, owned_pods, now):
         held = is_held(job)
-        suspended = ours and _restores(read) and not held and _is_suspended(job)
-        return Run(name=name, state=RunState.UNFINISHED, ours=ours, uid=uid, held=held, suspended=suspended)
+        suspended = managed and _restores(parsed) and not held and _is_suspended(job)
+        return Run(
+            name=name, state=RunState.UNFINISHED, ours=managed, uid=uid, held=held, suspended=suspended
+        )
     result = None
-    if ours:
+    if managed:
         events = tuple(events)
-        seen = read_events(read, owned, events)
-        result = _reported_result(read, owned) or _inferred_result(read, owned, seen, now)
-        silent, gone = _silent(read, owned), _gone(read, owned, events)
-        if _restores(read) and not _is_final(result) and (silent or gone):
-            result = _unknown_result(result, _inferred_result(read, silent, seen if silent else (), now))
-    return Run(name=name, state=RunState.FINISHED, ours=ours, result=result, uid=uid)
+        related_events = read_events(parsed, owned_pods, events)
+        result = _reported_result(parsed, owned_pods) or _inferred_result(
+            parsed, owned_pods, related_events, now
+        )
+        silent_pods = _silent(parsed, owned_pods)
+        deleted_pods = _gone(parsed, owned_pods, events)
+        if _restores(parsed) and not _is_final(result) and (silent_pods or deleted_pods):
+            inferred = _inferred_result(parsed, silent_pods, related_events if silent_pods else (), now)
+            result = _unknown_result(result, inferred)
+    return Run(name=name, state=RunState.FINISHED, ours=managed, result=result, uid=uid)
 
 
 def created_pods(job: JsonObject, events: Iterable[JsonObject]) -> tuple[str, ...]:
-    """The names of the Job's Pods, from the Job's own Events. They find the Events of deleted Pods."""
-    read = read_job(job)
-    made = (e for e in read_events(read, (), events) if e.reason == "SuccessfulCreate")
-    return tuple(name for name in (event_messages.created_pod(event.message) for event in made) if name)
+    """Return the Pod names in the Job's own Events. They are needed to find the Events of deleted Pods."""
+    names = (
+        event_messages.created_pod(event.message)
+        for event in read_events(read_job(job), (), events)
+        if event.reason == "SuccessfulCreate"
+    )
+    return tuple(name for name in names if name)
 
 
 def _pods_due(job: Job) -> datetime | None:
-    """When to look at the Pods next; None while nothing is wrong."""
+    """Return the time from which the Job's Pods should be inspected; None while nothing is wrong."""
     if job.status.ready:
         return None
-    ending = job.condition("FailureTarget")
-    if ending is not None and ending.last_transition_time is not None:
+    failure_target = job.condition("FailureTarget")
+    if failure_target is not None and failure_target.last_transition_time is not None:
         seconds = job.spec.template.spec.termination_grace_period_seconds
         grace = _USUAL_GRACE if seconds is None else timedelta(seconds=seconds)
-        return ending.last_transition_time + grace + LOST_AFTER
+        return failure_target.last_transition_time + grace + LOST_AFTER
     return job.started + START_LIMIT if job.started is not None else None
 
 
 def _is_hung(job: Job, pods: Sequence[Pod], now: datetime) -> bool:
-    left = [pod for pod in pods if not pod.is_over]
-    return job.finished is None and bool(left) and all(is_stuck(pod, now) for pod in left)
+    remaining = [pod for pod in pods if not pod.is_over]
+    return job.finished is None and bool(remaining) and all(is_stuck(pod, now) for pod in remaining)
 
 
 def _reported_result(job: Job, pods: Sequence[Pod]) -> Result | None:
-    """The executor's result: a success if there is one, else the last result."""
+    """Return the result with the highest precedence among the Pods' termination messages, if any."""
     results = []
     for pod in pods:
-        statuses = pod.status.container_statuses or ()
-        for end in (end for status in statuses for end in reversed(status.ended)):
-            result = decode_result(end.message.encode(errors="replace"))
-            if result is not None and _is_about(job, result):
-                results.append(result)
+        for status in pod.status.container_statuses or ():
+            for termination in reversed(status.ended):
+                result = decode_result(termination.message.encode(errors="replace"))
+                if result is not None and _is_about(job, result):
+                    results.append(result)
     return for_manager(max(results, key=_precedence, default=None))
 
 
 def _precedence(result: Result) -> tuple[bool, bool, bool, datetime]:
-    """Kubernetes may start a run twice. The result with the highest precedence counts.
+    """Return the sort key for choosing one result, since Kubernetes may start a run twice.
 
     The second start may find the backup of the first, or the server that it initialised, or be interrupted.
     If one start of a restore does not know the outcome, the other one cannot know it either.
@@ -209,28 +223,40 @@ def _precedence(result: Result) -> tuple[bool, bool, bool, datetime]:
 
 
 def _is_final(result: Result) -> bool:
-    """Whether the result is final, whatever other Pods of the restore did: this one changed the server."""
-    unknown = result.exit_code == RestoreUnknownError.exit_code
-    changed = (RestoreSealedError, RestoreNotAppliedError, InitIncompleteError, NodesNotJoinedError)
-    return result.succeeded or unknown or result.reason in {error.reason for error in changed}
+    """Return whether a restore's result stands regardless of what its other Pods did.
+
+    It does if this Pod changed the server, or may have.
+    """
+    is_unknown = result.exit_code == RestoreUnknownError.exit_code
+    errors_after_change = (
+        RestoreSealedError,
+        RestoreNotAppliedError,
+        InitIncompleteError,
+        NodesNotJoinedError,
+    )
+    return result.succeeded or is_unknown or result.reason in {error.reason for error in errors_after_change}
 
 
 def _silent(job: Job, pods: Sequence[Pod]) -> tuple[Pod, ...]:
-    """Pods whose executor may have started, but that have no result."""
-    begun = (pod for pod in pods if _began(pod.main(job.container.name)))
-    return tuple(pod for pod in begun if _reported_result(job, [pod]) is None)
+    """Return the Pods whose executor may have started, but left no result."""
+    started = (pod for pod in pods if _began(pod.main(job.container.name)))
+    return tuple(pod for pod in started if _reported_result(job, [pod]) is None)
 
 
 def _gone(job: Job, pods: Sequence[Pod], events: Sequence[JsonObject]) -> frozenset[str]:
-    """Names of the Job's Pods that started and are gone."""
-    made = (each for each in read_events(job, (), events) if each.reason == "SuccessfulCreate")
-    names_made = {event_messages.created_pod(event.message) for event in made}
-    about = (event["involvedObject"]["name"] for event in events if event.get("reason") == "Started")
-    return frozenset(names_made & set(about) - {pod.metadata.name for pod in pods})
+    """Return the names of the Job's Pods that started and no longer exist."""
+    created = {
+        event_messages.created_pod(event.message)
+        for event in read_events(job, (), events)
+        if event.reason == "SuccessfulCreate"
+    }
+    started = {event["involvedObject"]["name"] for event in events if event.get("reason") == "Started"}
+    existing = {pod.metadata.name for pod in pods}
+    return frozenset((created & started) - existing)
 
 
 def _unknown_result(reported: Result, inferred: Result) -> Result:
-    """The result of a restore if one pod reports that nothing was applied, and another one has no result."""
+    """Build the "unknown" result of a restore where one pod applied nothing and another left no result."""
     message = inferred.message
     if reported.reason != inferred.reason:
         message = (
@@ -243,9 +269,10 @@ def _unknown_result(reported: Result, inferred: Result) -> Result:
 
 
 def _is_about(job: Job, result: Result) -> bool:
-    """Whether the result is about the Job's own backup. A failed run may not know its key.
+    """Return whether the result is about the Job's own backup. A failed run may not know its key.
 
-    A restore's Job has only the name that was asked for, such as a short id. Its run finds the key.
+    A restore's result always matches: its Job has only the requested name, such as a short id, which the run
+    resolves to a key.
     """
     if _restores(job):
         return True
@@ -254,13 +281,15 @@ def _is_about(job: Job, result: Result) -> bool:
 
 
 def _inferred_result(job: Job, pods: Sequence[Pod], events: Sequence[Event], now: datetime) -> Result:
+    """Build the failed result for a Job whose executor reported none."""
     started, finished = _times(job, pods, now)
-    noted = parse_ended_because(job.metadata.annotation(objects.ENDED_BECAUSE))
-    if noted is not None:
-        reason, message = noted
+    annotated = parse_ended_because(job.metadata.annotation(objects.ENDED_BECAUSE))
+    if annotated is not None:
+        reason, message = annotated
     else:
         explanation = explain_end(job, pods, events, now)
-        reason, message = explanation.reason, _message(job, explanation)
+        reason = explanation.reason
+        message = _message(job, explanation)
     return Result(
         outcome=Outcome.FAILED,
         reason=reason,
@@ -281,16 +310,20 @@ def _restores(job: Job) -> bool:
 def _exit_code(job: Job, pods: Sequence[Pod], events: Sequence[Event], reason: str) -> int:
     if not _restores(job):
         return REASONS[reason].exit_code
-    started = any(each.reason == "Started" and each.involved_object.kind == "Pod" for each in events)
-    began = started or any(_began(pod.main(job.container.name)) for pod in pods)
-    return exit_code_of_restore(reason, began=began)
+    has_started_event = any(
+        event.reason == "Started" and event.involved_object.kind == "Pod" for event in events
+    )
+    may_have_started = has_started_event or any(_began(pod.main(job.container.name)) for pod in pods)
+    return exit_code_of_restore(reason, began=may_have_started)
 
 
 def _began(status: ContainerStatus | None) -> bool:
-    """Whether the executor may have started."""
+    """Return whether the executor's process may have started in this container."""
     if status is None:
         return False
-    return status.state.running is not None or any(end.reason not in NOT_BEGUN for end in status.ended)
+    return status.state.running is not None or any(
+        termination.reason not in NOT_BEGUN for termination in status.ended
+    )
 
 
 def _message(job: Job, explanation: RunExplanation) -> str:
@@ -298,25 +331,26 @@ def _message(job: Job, explanation: RunExplanation) -> str:
 
 
 def _times(job: Job, pods: Sequence[Pod], now: datetime) -> tuple[datetime, datetime]:
-    """Start and end: the container's, else the Pod's, else the Job's."""
+    """Return the start and finish times: the container's if known, else the Pod's or the Job's."""
     pod = pods[-1] if pods else None
-    end = end_of(job, pod) if pod is not None else None
+    termination = end_of(job, pod) if pod is not None else None
     condition = job.finished
-    starts = (
-        end.started_at if end is not None else None,
+    start_times = (
+        termination.started_at if termination is not None else None,
         pod.status.start_time if pod is not None else None,
         job.started,
     )
-    ends = (
-        end.finished_at if end is not None else None,
+    finish_times = (
+        termination.finished_at if termination is not None else None,
         job.status.completion_time,
         condition.last_transition_time if condition is not None else None,
         pod.metadata.deletion_timestamp if pod is not None else None,
     )
     # If a container could not be started, the runtime reports the year 1970.
-    began = job.metadata.creation_timestamp or LONG_AGO
-    finished = next((time for time in ends if time is not None and time >= began), now)
-    return next((time for time in starts if time is not None and time >= began), finished), finished
+    created = job.metadata.creation_timestamp or LONG_AGO
+    finished = next((time for time in finish_times if time is not None and time >= created), now)
+    started = next((time for time in start_times if time is not None and time >= created), finished)
+    return started, finished
 
 
 def _slot(job: Job) -> datetime | None:

@@ -1,4 +1,4 @@
-"""The fields that we read of a Pod (v1): containers, volumes and container states."""
+"""Structs for the fields we use of a Pod (v1): containers, volumes and container states."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class Container(ObjectPart, frozen=True, kw_only=True):
 
 
 class SecretSource(ObjectPart, frozen=True, kw_only=True):
-    """A Secret as a volume, or as a part of a projected one (there it is `name`)."""
+    """A reference to a Secret: `secretName` in a volume, `name` in a projected volume's source."""
 
     secret_name: str = ""
     name: str = ""
@@ -57,8 +57,9 @@ class Volume(ObjectPart, frozen=True, kw_only=True):
     def secrets(self) -> tuple[str, ...]:
         """Names of the Secrets that it mounts."""
         sources = (self.projected.sources if self.projected else None) or ()
-        named = (source.secret.name for source in sources if source.secret)
-        return (*((self.secret.secret_name,) if self.secret else ()), *named)
+        names = [self.secret.secret_name] if self.secret else []
+        names += [source.secret.name for source in sources if source.secret]
+        return tuple(names)
 
 
 class PodSpec(ObjectPart, frozen=True, kw_only=True):
@@ -97,7 +98,7 @@ class Terminated(ObjectPart, frozen=True, kw_only=True):
 
 
 class ContainerState(ObjectPart, frozen=True, kw_only=True):
-    """`state` or `lastState`: at most one of them is set."""
+    """`state` or `lastState` of a container. At most one of its fields is set."""
 
     waiting: WaitingState | None = None
     running: Running | None = None
@@ -113,8 +114,10 @@ class ContainerStatus(ObjectPart, frozen=True, kw_only=True):
 
     @property
     def ended(self) -> tuple[Terminated, ...]:
-        """Every end of the container that is known, the newest first."""
-        return tuple(s.terminated for s in (self.state, self.last_state) if s.terminated is not None)
+        """The container's known terminations, newest first."""
+        return tuple(
+            state.terminated for state in (self.state, self.last_state) if state.terminated is not None
+        )
 
 
 class PodStatus(ObjectPart, frozen=True, kw_only=True):
@@ -138,18 +141,18 @@ class Pod(ObjectPart, frozen=True, kw_only=True):
 
     @property
     def is_over(self) -> bool:
-        """Whether its containers have ended for good."""
+        """Whether the Pod is in a terminal phase."""
         return self.status.phase in ("Succeeded", "Failed")
 
     def condition(self, kind: str) -> ConditionFact | None:
-        """The condition of this type."""
+        """Return the condition of this type, regardless of its status."""
         return find_condition(self.status.conditions, kind)
 
     def image_of(self, name: str) -> str:
-        """The image of the container of this name."""
+        """Return the image of the named container or init container."""
         containers = (*self.spec.containers, *(self.spec.init_containers or ()))
-        return next((each.image for each in containers if each.name == name), "")
+        return next((container.image for container in containers if container.name == name), "")
 
     def main(self, name: str) -> ContainerStatus | None:
-        """The status of the container of this name."""
-        return next((each for each in self.status.container_statuses or () if each.name == name), None)
+        """Return the status of the named container."""
+        return next((status for status in self.status.container_statuses or () if status.name == name), None)

@@ -1,6 +1,6 @@
-"""The reasons why a run ended without a result: a code for machines, and a message for people.
+"""Reasons and messages for runs that ended without a result.
 
-Messages of containers, the kubelet and the API server are shortened, and secrets in addresses are removed.
+Messages from containers, the kubelet and the API server are truncated, and secrets in URLs are redacted.
 """
 
 from __future__ import annotations
@@ -12,11 +12,11 @@ from bao_backup.core.errors.restore import RestoreUnknownError
 from bao_backup.core.run.job_reasons import REASONS
 from bao_backup.core.values import Value
 
-#: The maximum number of quoted characters of a foreign text.
+#: The maximum length of a quoted external message.
 LONGEST_SAID = 400
 _LONGEST_ENDED_BECAUSE = 1_000
 
-#: User and password, and the query, of an address: a registry's answer may contain signed URLs.
+#: The userinfo and the query of a URL. A registry's response may contain signed URLs.
 _USER = re.compile(r"(?<=://)[^\s/@\"']*@")
 _QUERY = re.compile(r"(://[^\s?\"']*)\?[^\s\"']*")
 
@@ -64,44 +64,47 @@ class RunExplanation(Value, frozen=True, kw_only=True):
 
     @property
     def message(self) -> str:
-        """The whole on one line."""
+        """The summary and the hint, on one line."""
         return f"{one_line(self.summary)}; {self.hint or REASONS[self.reason].hint}"
 
     @property
     def message_of_restore(self) -> str:
-        """The same for a restore's run."""
-        began = "" if self.reason not in NEVER_BEGAN else "; then create a new OpenBaoRestore"
-        return f"{self.message_of_pending_restore}{began}"
+        """The message for a restore whose run has ended."""
+        next_step = "; then create a new OpenBaoRestore" if self.reason in NEVER_BEGAN else ""
+        return f"{self.message_of_pending_restore}{next_step}"
 
     @property
     def message_of_pending_restore(self) -> str:
-        """The same for a restore that may still start: another document would restore twice."""
+        """The message for a restore that may still start.
+
+        It does not suggest a new document, which would restore twice.
+        """
         hint = _HINTS_OF_RESTORES.get(self.reason, REASONS[self.reason].hint)
         return f"{one_line(self.summary)}; {hint}"
 
 
 def exit_code_of_restore(reason: str, *, began: bool) -> int:
-    """The exit code. The outcome of a restore that may have started, and left no result, is unknown."""
+    """Return the exit code of a restore without a result: "unknown" unless it certainly never started."""
     if began or reason not in NEVER_BEGAN:
         return RestoreUnknownError.exit_code
     return REASONS[reason].exit_code
 
 
 def quoted(text: str) -> str:
-    """Quote a foreign text in a message: on one line, shortened, without secrets in addresses."""
+    """Make an external message safe to quote: one line, truncated, without secrets in URLs."""
     text = one_line(text).rstrip(".")
     text = _QUERY.sub(r"\1?…", _USER.sub("", text))
     return text if len(text) <= LONGEST_SAID else text[: LONGEST_SAID - 1] + "…"
 
 
 def ended_because(reason: str, message: str) -> str:
-    """The value of the annotation `ENDED_BECAUSE`: "REASON: MESSAGE", the message cut."""
+    """Format the value of `ENDED_BECAUSE_ANNOTATION`: "REASON: MESSAGE", truncated if necessary."""
     text = f"{reason}: {one_line(message)}"
     return text if len(text) <= _LONGEST_ENDED_BECAUSE else text[: _LONGEST_ENDED_BECAUSE - 1] + "…"
 
 
 def parse_ended_because(value: str) -> tuple[str, str] | None:
-    """Reason and message of the annotation; None if we did not write it."""
+    """Parse the annotation into reason and message; None if it is not in the manager's format."""
     reason, colon, message = value.partition(": ")
     if not colon or reason not in REASONS or not message:
         return None

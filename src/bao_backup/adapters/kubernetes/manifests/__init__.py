@@ -1,4 +1,8 @@
-"""Makes the objects of a run from documents. All functions are pure; tests compare the results with YAML."""
+"""Builds the manifests of a run (Job, ServiceAccount, NetworkPolicy) from documents.
+
+All functions are pure and never call the API server; tests compare the results with YAML. Start with
+`run_objects` below, then `work`.
+"""
 
 from __future__ import annotations
 
@@ -40,15 +44,15 @@ class RunObjects(NamedTuple):
 
 
 def run_objects(document: OpenBaoCluster, run: StartRun, options: JobOptions) -> RunObjects:
-    """Make the objects of a backup. The same arguments always give the same objects.
+    """Build the manifests for a backup, deterministically.
 
-    Raises DocumentError that names each field with which no run can work on Kubernetes.
+    Raises a DocumentError that names each field that prevents a run on Kubernetes.
     """
     _admit(document, cluster_violations(document, options.allowlist))
     settings = job_settings(document, run, audience=options.audience)
     shared = _objects(work_of_backup(document, run, settings), options)
-    own = document_for(None, document, run.target)
-    work = work_of_backup(own, run, job_settings(own, run, audience=options.audience))
+    target_document = document_for(None, document, run.target)
+    work = work_of_backup(target_document, run, job_settings(target_document, run, audience=options.audience))
     return shared._replace(job=job(without_other_disks(work, document), options))
 
 
@@ -60,36 +64,35 @@ def task_objects(
     target: str = "",
     source: str = "",
 ) -> RunObjects:
-    """Make the objects of a task, such as a check: those of a backup, with another command.
+    """Build the manifests for a task, such as a check: those of a backup, with a different command.
 
-    `earlier`, `target` and `source` are as in `StartTask`.
-    Raises DocumentError that names each field with which no run can work on Kubernetes.
+    `earlier`, `target` and `source` are as in `StartTask`. Raises a DocumentError that names each field that
+    prevents a run on Kubernetes.
     """
     _admit(document, cluster_violations(document, options.allowlist))
     task = task_of_run(name)
-    # Backups may run at the same time, so what all runs share is always that of a backup.
+    # A backup may run concurrently, so the shared ServiceAccount and NetworkPolicy are always a backup's.
     shared = _objects(
         work_of_task(document, name, check_settings(document, audience=options.audience)), options
     )
-    whole, document = document, document_for(task, document, target, source)
-    settings = check_settings(document, audience=options.audience, earlier=earlier)
+    task_document = document_for(task, document, target, source)
+    settings = check_settings(task_document, audience=options.audience, earlier=earlier)
     if task is Task.DRILL:
-        settings = drill_settings(document, settings)
+        settings = drill_settings(task_document, settings)
     if task is Task.SCRUB:
-        settings = with_reading_goal(settings, document)
+        settings = with_reading_goal(settings, task_document)
     if task is Task.COPY:
-        settings = copy_settings(document, settings, source)
-    return shared._replace(
-        job=job(without_other_disks(work_of_task(document, name, settings), whole), options)
-    )
+        settings = copy_settings(task_document, settings, source)
+    work = work_of_task(task_document, name, settings)
+    return shared._replace(job=job(without_other_disks(work, document), options))
 
 
 def restore_objects(
     restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str, options: JobOptions
 ) -> RunObjects:
-    """Make the objects of a restore. The same arguments always give the same objects.
+    """Build the manifests for a restore, deterministically.
 
-    Raises DocumentError that names each field with which no restore can work on Kubernetes.
+    Raises a DocumentError that names each field that prevents a restore on Kubernetes.
     """
     _admit(restore, restore_violations(restore, options.allowlist))
     _admit(cluster, cluster_violations(cluster, options.allowlist))
@@ -98,7 +101,7 @@ def restore_objects(
 
 
 def _admit(document: OpenBaoCluster | OpenBaoRestore, violations: tuple[Problem, ...]) -> None:
-    """Raise DocumentError if the document asks for more than the installer allows."""
+    """Raise DocumentError if the document violates the installer's allowlist."""
     if violations:
         name = f"{document.metadata.namespace}/{document.metadata.name}"
         raise DocumentError(f"create a Job from the document {name}", violations)

@@ -1,4 +1,4 @@
-"""The Job of a run, which is one attempt with a deadline, and its ServiceAccount.
+"""Builds a run's Job, which is a single attempt with a deadline, and its ServiceAccount.
 
 The ServiceAccount gets no Role: runs do not call the Kubernetes API.
 """
@@ -16,29 +16,30 @@ EKS_ROLE = "eks.amazonaws.com/role-arn"
 
 
 def job(work: JobWork, options: JobOptions) -> Manifest:
-    """Make the Job. Its time to live is set later, when its result is in the status."""
+    """Build the Job. Its TTL is set later, once its result is in the status."""
     template = work.template
     labels = merged(template.labels, {**own_labels(work), **work.labels})
     pod_labels: dict[str, str] = {}
-    for each in reversed(work.targets):
-        pod_labels |= each.target.workload_identity.pod_labels if each.target.workload_identity else {}
-    key = {objects.KEY: work.key} if work.key else {}
+    for mounted in reversed(work.targets):
+        if mounted.target.workload_identity:
+            pod_labels |= mounted.target.workload_identity.pod_labels
+    key_annotation = {objects.KEY: work.key} if work.key else {}
     # A restore starts suspended, so that the manager can record its uid before any pod exists.
-    held = {"suspend": True} if work.component == objects.RESTORE_COMPONENT else {}
+    suspend_field = {"suspend": True} if work.component == objects.RESTORE_COMPONENT else {}
     return {
         "apiVersion": "batch/v1",
         "kind": "Job",
         "metadata": metadata(work, work.name, labels, merged(template.annotations, work.annotations)),
         "spec": {
             # One pod only. The manager retries backups; nobody retries restores, because a snapshot must
-            # never be submitted twice. (The existing operator's restores have 3 retries.)
+            # never be submitted twice. (The OpenBao operator's restores have 3 retries.)
             "backoffLimit": 0,
             "activeDeadlineSeconds": work.deadline_seconds,
-            **held,
+            **suspend_field,
             "template": {
                 "metadata": {
                     "labels": merged(pod_labels, labels),
-                    "annotations": merged(template.annotations, key),
+                    "annotations": merged(template.annotations, key_annotation),
                 },
                 "spec": pod_spec(work, options),
             },
@@ -47,19 +48,19 @@ def job(work: JobWork, options: JobOptions) -> Manifest:
 
 
 def service_account(work: JobWork) -> Manifest | None:
-    """The ServiceAccount, with the annotations that the cloud's identity needs.
+    """Build the ServiceAccount, with the annotations that cloud workload identity needs.
 
-    None when `jobTemplate.serviceAccountName` names another. It can name only one AWS role. Further roles are
-    in the run's settings.
+    Returns None if `jobTemplate.serviceAccountName` names an existing one. A ServiceAccount can have only one
+    AWS role; additional roles are in the run's settings.
     """
     if work.template.service_account_name:
         return None
     annotations: dict[str, str] = {}
-    own = [each.target for each in work.targets]
-    for target in reversed([*own, *work.others]):
+    run_targets = [mounted.target for mounted in work.targets]
+    for target in reversed([*run_targets, *work.others]):
         if target.workload_identity:
             annotations |= target.workload_identity.service_account_annotations
-        if target.role_arn and target in own:
+        if target.role_arn and target in run_targets:
             annotations[EKS_ROLE] = target.role_arn
     return {
         "apiVersion": "v1",

@@ -9,12 +9,12 @@ from bao_backup.adapters.kubernetes.api import objects
 from bao_backup.adapters.kubernetes.manifests.work import JobWork
 from bao_backup.core.errors.base import InternalError
 
-#: An object as JSON, as the API takes it.
+#: A Kubernetes object as JSON.
 Manifest = dict[str, Any]
 
 
 def own_labels(work: JobWork) -> dict[str, str]:
-    """Labels of all objects for this cluster's backups or restores."""
+    """Return the labels shared by all objects of this cluster's backups or restores."""
     cluster = work.cluster.metadata.name
     return {
         objects.APP_NAME: "openbao",
@@ -31,23 +31,24 @@ def metadata(
     labels: Mapping[str, str] | None = None,
     annotations: Mapping[str, str] | None = None,
 ) -> Manifest:
-    """Make the metadata of an object: names, labels and owner.
+    """Build an object's metadata: name, namespace, labels, annotations and owner reference.
 
-    The cluster owns restores' Jobs, too: deleting an OpenBaoRestore during its restore must not stop its Job.
-    The owner does not block the deletion of its cluster: some API servers then require rights on the
-    finalizers of the cluster's object.
+    The cluster also owns restore Jobs, because deleting an OpenBaoRestore must not stop its running Job.
+    `blockOwnerDeletion` is not set, because some API servers then require permission on the cluster's
+    finalizers.
     """
-    document, cluster = work.cluster, work.cluster.metadata
+    document = work.cluster
+    cluster = document.metadata
     if not cluster.uid:
         raise InternalError(f"create {name}", "the document has no UID, so it did not come from Kubernetes")
-    made: Manifest = {
+    manifest: Manifest = {
         "name": name,
         "namespace": cluster.namespace,
         "labels": dict(labels if labels is not None else own_labels(work)),
     }
     if annotations:
-        made["annotations"] = dict(annotations)
-    made["ownerReferences"] = [
+        manifest["annotations"] = dict(annotations)
+    manifest["ownerReferences"] = [
         {
             "apiVersion": document.api_version,
             "kind": document.kind,
@@ -56,9 +57,9 @@ def metadata(
             "controller": True,
         }
     ]
-    return made
+    return manifest
 
 
 def merged(theirs: Mapping[str, str], ours: Mapping[str, str]) -> dict[str, str]:
-    """Merge a template's labels or annotations with ours. Ours win, and only we may set some of them."""
+    """Merge a template's labels or annotations with the manager's, which win. Reserved keys are dropped."""
     return {key: value for key, value in theirs.items() if not objects.is_ours(key)} | dict(ours)

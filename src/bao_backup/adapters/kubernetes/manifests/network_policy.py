@@ -1,4 +1,4 @@
-"""The NetworkPolicy of a cluster's runs: no incoming connections, and only the outgoing ones that they need.
+"""Builds the NetworkPolicy of a cluster's runs: no ingress, and only the egress that they need.
 
 A NetworkPolicy does not support host names, so rules for them only limit the port. The rule for the servers
 has no pod labels either: another operator sets them, and with a wrong label every backup would fail. TLS
@@ -25,24 +25,24 @@ _DEFAULT_PORTS = {"http": 80, "https": HTTPS_PORT}
 
 
 def network_policy(work: JobWork, options: JobOptions) -> Manifest:
-    """Make the policy. `network.egressRules` adds rules if the installer allows them."""
-    targets = [*(each.target for each in work.targets), *work.others]
-    rules = [
-        _dns(options),
-        *_to_servers(work.bao),
-        *(rule for target in targets for rule in _to_store(target)),
-        *(rule for target in targets for rule in _to_identity(target)),
-        *_to_identity_for_login(work.bao),
-        *(work.cluster.spec.network.egress_rules if options.allowlist.egress_rules else ()),
-    ]
-    chosen = (objects.MANAGED_BY, objects.CLUSTER, objects.COMPONENT)
+    """Build the NetworkPolicy. `network.egressRules` adds rules if the installer allows them."""
+    targets = [mounted.target for mounted in work.targets] + list(work.others)
+    rules = [_dns(options), *_to_servers(work.bao)]
+    for target in targets:
+        rules += _to_store(target)
+    for target in targets:
+        rules += _to_identity(target)
+    rules += _to_identity_for_login(work.bao)
+    if options.allowlist.egress_rules:
+        rules += work.cluster.spec.network.egress_rules
+    selector_labels = (objects.MANAGED_BY, objects.CLUSTER, objects.COMPONENT)
     labels = own_labels(work)
     return {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
         "metadata": metadata(work, objects.network_policy_name(work.cluster.metadata.name, work.component)),
         "spec": {
-            "podSelector": {"matchLabels": {label: labels[label] for label in chosen}},
+            "podSelector": {"matchLabels": {label: labels[label] for label in selector_labels}},
             "policyTypes": ["Ingress", "Egress"],
             "ingress": [],
             "egress": _each_once(rules),
@@ -71,28 +71,28 @@ def _to_store(target: Target) -> list[Manifest]:
     if not target.provider.facts.remote:
         return []
     # NO_PROXY may contain the store: allow the proxy and the direct connection.
-    by_proxy = _to_url(target.proxy) if target.proxy else []
-    return by_proxy + (_to_url(target.endpoint) if target.endpoint else [_rule("", HTTPS_PORT)])
+    proxy_rules = _to_url(target.proxy) if target.proxy else []
+    return proxy_rules + (_to_url(target.endpoint) if target.endpoint else [_rule("", HTTPS_PORT)])
 
 
 def _to_identity(target: Target) -> list[Manifest]:
-    """Allow the token service of a role, or the cloud's metadata service. Keys from a Secret need neither.
+    """Allow egress to a role's token service, or the cloud's metadata service. Static keys need neither.
 
-    The manager cannot read the Secret. Beside `workloadIdentity` it has no keys, but a CA or the name of an
-    identity.
+    The manager cannot read the Secret. If `workloadIdentity` is also set, the Secret holds no keys, but a CA
+    or the name of an identity.
     """
-    by_keys = target.credentials_secret and not target.role_arn and target.workload_identity is None
-    if not target.provider.facts.remote or by_keys:
+    uses_static_keys = target.credentials_secret and not target.role_arn and target.workload_identity is None
+    if not target.provider.facts.remote or uses_static_keys:
         return []
-    service = target.s3.sts_endpoint if target.s3 else ""
-    token_service = _to_url(service) if service else [_rule("", HTTPS_PORT)]
+    sts_endpoint = target.s3.sts_endpoint if target.s3 else ""
+    token_rules = _to_url(sts_endpoint) if sts_endpoint else [_rule("", HTTPS_PORT)]
     if target.role_arn:
-        return token_service
-    return token_service + [_rule(host, port) for host, port in target.provider.facts.metadata_services]
+        return token_rules
+    return token_rules + [_rule(host, port) for host, port in target.provider.facts.metadata_services]
 
 
 def _to_identity_for_login(bao: ServerAccess) -> list[Manifest]:
-    """Allow the token service and the metadata services of the cloud whose identity logs in."""
+    """Allow egress to the token and metadata services of the cloud that is used to log in to OpenBao."""
     clouds = [provider.facts for provider in Provider if provider.facts.login_method == bao.auth.method]
     services = [service for cloud in clouds for service in cloud.metadata_services]
     return [_rule("", HTTPS_PORT), *(_rule(host, port) for host, port in services)] if clouds else []
@@ -102,7 +102,7 @@ def _to_url(url: str) -> list[Manifest]:
     parts = urlsplit(url)
     host = parts.hostname or ""
     rules = [_rule(host, parts.port or _DEFAULT_PORTS[parts.scheme])]
-    # The pods behind a Service may have another port, and there is no usual one.
+    # The pods behind a Service may listen on a different port, and there is no default to assume.
     if namespace := _namespace_of_service(host):
         selector = {"matchLabels": {"kubernetes.io/metadata.name": namespace}}
         rules.append({"to": [{"namespaceSelector": selector}]})
@@ -110,7 +110,7 @@ def _to_url(url: str) -> list[Manifest]:
 
 
 def _rule(host: str, port: int) -> Manifest:
-    """Allow this TCP port: of one address if the host is an IP address, else of any host."""
+    """Allow egress to this TCP port: on one address if `host` is an IP address, else on any host."""
     rule: Manifest = {"ports": [{"protocol": "TCP", "port": port}]}
     try:
         address = ip_address(host)
@@ -120,14 +120,14 @@ def _rule(host: str, port: int) -> Manifest:
 
 
 def _namespace_of_service(host: str) -> str:
-    """The namespace in `name.namespace.svc[.domain]`; empty for any other name."""
+    """Return the namespace in `name.namespace.svc[.domain]`; empty for any other host name."""
     parts = host.split(".")
     return parts[1] if len(parts) >= 3 and parts[2] == "svc" else ""
 
 
 def _each_once(rules: list[Manifest]) -> list[Manifest]:
-    found: list[Manifest] = []
+    unique: list[Manifest] = []
     for rule in rules:
-        if rule not in found:
-            found.append(rule)
-    return found
+        if rule not in unique:
+            unique.append(rule)
+    return unique

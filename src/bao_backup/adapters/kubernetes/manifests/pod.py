@@ -1,6 +1,6 @@
-"""The pod of a run, within the Pod Security level `restricted`.
+"""Builds the pod spec of a run, within the Pod Security level `restricted`.
 
-The volumes of a run's pod: Secrets, and tokens of its ServiceAccount.
+This includes its volumes: scratch space, Secrets, and projected ServiceAccount tokens.
 """
 
 from __future__ import annotations
@@ -27,9 +27,11 @@ GRACE_SECONDS = 60
 #: The user and group of the image.
 USER = 1000
 RESULT_FILE = "/dev/termination-log"
-#: The memory of an executor without the parts of its upload, and with parts of the default size.
-MEMORY, LEAST_MEMORY = 256 * MIB, 512 * MIB
-#: The chart's policy for the manager's account has the same command.
+#: The memory that an executor needs in addition to its upload buffers.
+MEMORY = 256 * MIB
+#: The lowest memory limit, which is enough for upload parts of the default size.
+LEAST_MEMORY = 512 * MIB
+#: The chart's admission policy for the manager's ServiceAccount contains the same command.
 COPY_PROGRAM = f'cp "$(command -v bao || command -v vault)" {SERVER_PROGRAM}'
 
 #: 0400. The kubelet also lets the pod's group read.
@@ -39,13 +41,14 @@ TOKEN_SECONDS = 3600
 AWS_AUDIENCE = "sts.amazonaws.com"
 TEMPORARY_FOLDER = "/tmp"  # noqa: S108 - the pod's own
 TEMPORARY_SPACE = "64Mi"
-#: The program that a drill starts.
+#: The volume for the server binary that a drill starts.
 SERVER_VOLUME = f"{OWN_VOLUME}server"
 
 
 def pod_spec(work: JobWork, options: JobOptions) -> Manifest:
-    """Make the specification of the pod."""
-    template, mounts = work.template, mounted(work)
+    """Build the pod spec."""
+    template = work.template
+    mounts = mounted(work)
     spec: Manifest = {
         "restartPolicy": "Never",
         "terminationGracePeriodSeconds": GRACE_SECONDS,
@@ -54,7 +57,7 @@ def pod_spec(work: JobWork, options: JobOptions) -> Manifest:
         "enableServiceLinks": False,
         "securityContext": _pod_security(options),
         "containers": [_container(work, options, mounts)],
-        "volumes": [{"name": each.name, **each.source} for each in mounts] + list(template.volumes),
+        "volumes": [{"name": volume.name, **volume.source} for volume in mounts] + list(template.volumes),
     }
     if work.drill is not None:
         spec["initContainers"] = [_server_program(work.drill, options, mounts)]
@@ -76,14 +79,14 @@ def _container(work: JobWork, options: JobOptions, mounts: tuple[MountedVolume, 
         "securityContext": _container_security(work.drill),
         "terminationMessagePath": RESULT_FILE,
         "terminationMessagePolicy": "File",
-        "volumeMounts": [each.mount for each in mounts] + list(template.volume_mounts),
+        "volumeMounts": [volume.mount for volume in mounts] + list(template.volume_mounts),
     }
 
 
 def _server_program(
     drill: DrillServerWork, options: JobOptions, mounts: tuple[MountedVolume, ...]
 ) -> Manifest:
-    """The container that copies the server's program out of its image. It sees nothing else of the pod."""
+    """Build the init container that copies the server binary out of its image. It mounts nothing else."""
     return {
         "name": "server",
         "image": drill.image,
@@ -94,12 +97,15 @@ def _server_program(
             "limits": {"cpu": "1", "memory": "512Mi"},
         },
         "securityContext": _container_security(None),
-        "volumeMounts": [each.mount for each in mounts if each.name == SERVER_VOLUME],
+        "volumeMounts": [volume.mount for volume in mounts if volume.name == SERVER_VOLUME],
     }
 
 
 def _container_security(drill: DrillServerWork | None) -> Manifest:
-    """The security of a container. A drill's may make namespaces, which the runtime's own profile forbids."""
+    """Build a container's security context.
+
+    A drill gets a seccomp profile that lets it create namespaces, which the runtime's default forbids.
+    """
     security: Manifest = {
         "allowPrivilegeEscalation": False,
         "capabilities": {"drop": ["ALL"]},
@@ -130,13 +136,13 @@ def _pod_security(options: JobOptions) -> Manifest:
 
 
 def _resources(work: JobWork) -> Manifest:
-    """The existing operator's resources, with more processor, and more memory for large parts.
+    """Return the OpenBao operator's default resources, with more CPU, and more memory for large parts.
 
-    Verifying takes seconds of CPU time for each GiB (docs/explanation/benchmarks.md): with half a
-    processor the run, not the server, would be the slower side.
+    Verifying takes seconds of CPU time per GiB (docs/explanation/benchmarks.md): with half a CPU, the run
+    rather than the server would be the bottleneck.
     """
-    parts = max(each.target.part_size * (each.target.concurrency + 1) for each in work.targets)
-    memory = max(LEAST_MEMORY, MEMORY + parts)
+    buffer_bytes = max(entry.target.part_size * (entry.target.concurrency + 1) for entry in work.targets)
+    memory = max(LEAST_MEMORY, MEMORY + buffer_bytes)
     return {
         "requests": {"cpu": "100m", "memory": "128Mi"},
         "limits": {"cpu": "1", "memory": f"{-(-memory // MIB)}Mi"},
@@ -144,19 +150,22 @@ def _resources(work: JobWork) -> Manifest:
 
 
 def _drill_resources(drill: DrillServerWork) -> Mapping[str, Any]:
-    """Room for a server beside the executor. Its data is in a file, which it maps into memory."""
+    """Return a drill's resources, which by default fit a server in addition to the executor.
+
+    The server keeps its data in a memory-mapped file.
+    """
     requests = {"cpu": "100m", "memory": "256Mi"}
     return drill.resources or {"requests": requests, "limits": {"cpu": "2", "memory": "2Gi"}}
 
 
 def _placement(template: JobTemplate) -> Manifest:
-    wanted = {
+    fields = {
         "nodeSelector": template.node_selector,
         "tolerations": list(template.tolerations),
         "affinity": template.affinity,
         "priorityClassName": template.priority_class_name,
     }
-    return {name: value for name, value in wanted.items() if value}
+    return {name: value for name, value in fields.items() if value}
 
 
 class MountedVolume(NamedTuple):
@@ -175,49 +184,55 @@ class MountedVolume(NamedTuple):
 
 
 def mounted(work: JobWork) -> tuple[MountedVolume, ...]:
-    """List the run's own volumes, at the paths in its settings. Each path occurs once."""
+    """List the volumes that the manager adds, at the paths in the run's settings, one per path."""
     # A drill writes the backup and the server's data there.
     temporary: Manifest = {"emptyDir": {} if work.drill else {"sizeLimit": TEMPORARY_SPACE}}
-    found = [MountedVolume(f"{OWN_VOLUME}tmp", temporary, TEMPORARY_FOLDER, read_only=False)]
+    volumes = [MountedVolume(f"{OWN_VOLUME}tmp", temporary, TEMPORARY_FOLDER, read_only=False)]
     if work.asks_server:
-        found += _for_server(work)
+        volumes += _for_server(work)
     if work.signing_key:
-        found.append(_secret_file("signing", work.signing_secret, SIGNING_KEY, work.signing_key))
+        volumes.append(_secret_file("signing", work.signing_secret, SIGNING_KEY, work.signing_key))
     if work.identity_secret:
-        found.append(_secret("identity", work.identity_secret, IN_POD.identity))
+        volumes.append(_secret("identity", work.identity_secret, IN_POD.identity))
     if work.drill is not None:
         folder = str(PurePosixPath(SERVER_PROGRAM).parent)
-        found.append(MountedVolume(SERVER_VOLUME, {"emptyDir": {}}, folder, read_only=False))
+        volumes.append(MountedVolume(SERVER_VOLUME, {"emptyDir": {}}, folder, read_only=False))
         if work.drill.unseal_secret:
-            found.append(_secret("unseal", work.drill.unseal_secret, IN_POD.unseal))
-    for each in work.targets:
-        if each.credentials.folder:
-            secret, folder = each.target.credentials_secret, each.credentials.folder
-            found.append(_secret(each.volume, secret, folder, optional=each.optional))
-        if each.credentials.role_token:
-            found.append(_token("aws-token", AWS_AUDIENCE, each.credentials.role_token))
-    return tuple({mounted.folder: mounted for mounted in reversed(found)}.values())[::-1]
+            volumes.append(_secret("unseal", work.drill.unseal_secret, IN_POD.unseal))
+    for entry in work.targets:
+        credentials = entry.credentials
+        if credentials.folder:
+            secret = entry.target.credentials_secret
+            volumes.append(_secret(entry.volume, secret, credentials.folder, optional=entry.optional))
+        if credentials.role_token:
+            volumes.append(_token("aws-token", AWS_AUDIENCE, credentials.role_token))
+    # Of several volumes for one folder, the first wins.
+    by_folder = {volume.folder: volume for volume in reversed(volumes)}
+    return tuple(reversed(by_folder.values()))
 
 
 def _for_server(work: JobWork) -> list[MountedVolume]:
-    """The servers' CA, the client's certificate and the login."""
-    auth, found = work.bao.auth, list[MountedVolume]()
+    """List the volumes for the servers' CA, the client certificate and the login credentials."""
+    auth = work.bao.auth
+    volumes: list[MountedVolume] = []
     ca = ca_secret(work.cluster)
     if ca is not None:
-        found.append(_secret_file("ca", ca.name, ca.key, IN_POD.ca))
+        volumes.append(_secret_file("ca", ca.name, ca.key, IN_POD.ca))
     connection = work.cluster.spec.connection
     if connection is not None and connection.client_cert_secret_ref is not None:
-        found.append(_secret("client-tls", connection.client_cert_secret_ref.name, IN_POD.client_certificate))
+        volumes.append(
+            _secret("client-tls", connection.client_cert_secret_ref.name, IN_POD.client_certificate)
+        )
     if not work.logs_in:
-        return found
+        return volumes
     proof = auth.method.facts.proof
     if proof is Proof.POD_TOKEN:
-        found.append(_token("token", auth.audience, auth.file))
+        volumes.append(_token("token", auth.audience, auth.file))
     elif auth.method is AuthMethod.TOKEN:
-        found.append(_secret_file("token", _login_secret(work), "token", auth.file))
+        volumes.append(_secret_file("token", _login_secret(work), "token", auth.file))
     elif proof is Proof.SECRET:  # a cloud's own webhook or agent gives the pod its identity
-        found.append(_secret("login", _login_secret(work), auth.file))
-    return found
+        volumes.append(_secret("login", _login_secret(work), auth.file))
+    return volumes
 
 
 def _login_secret(work: JobWork) -> str:
@@ -227,8 +242,8 @@ def _login_secret(work: JobWork) -> str:
 
 
 def _secret(name: str, secret: str, folder: str, *, optional: bool = False) -> MountedVolume:
-    may_lack = {"optional": True} if optional else {}
-    source = {"secret": {"secretName": secret, "defaultMode": SECRET_MODE, **may_lack}}
+    optional_field = {"optional": True} if optional else {}
+    source = {"secret": {"secretName": secret, "defaultMode": SECRET_MODE, **optional_field}}
     return MountedVolume(f"{OWN_VOLUME}{name}", source, folder)
 
 
@@ -241,7 +256,7 @@ def _secret_file(name: str, secret: str, key: str, file: str) -> MountedVolume:
 
 
 def _token(name: str, audience: str, file: str) -> MountedVolume:
-    """A token of the pod's ServiceAccount, for this audience alone."""
+    """Mount a projected ServiceAccount token that is valid only for this audience."""
     path = PurePosixPath(file)
     token = {"audience": audience, "expirationSeconds": TOKEN_SECONDS, "path": path.name}
     source = {"projected": {"sources": [{"serviceAccountToken": token}]}}

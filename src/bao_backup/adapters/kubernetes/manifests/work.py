@@ -25,14 +25,14 @@ from bao_backup.core.run.settings import RunSettings
 from bao_backup.core.run.tasks import command_of
 from bao_backup.core.storage.settings import CredentialFiles
 
-#: Values of the label `names.BACKUP_TYPE`.
+#: Values of the label `objects.BACKUP_TYPE`.
 BACKUP_TYPES = {
     Trigger.SCHEDULED: "scheduled",
     Trigger.MANUAL: "manual",
     Trigger.PRE_UPGRADE: "pre-upgrade",
     Trigger.PRE_RESTORE: "pre-restore",
 }
-#: Seconds that a task's Job may take longer than its process, to pull the image.
+#: Extra time on the deadline of a task's Job, for pulling the image.
 IMAGE_SECONDS = 300
 _NO_SLOT = datetime(1970, 1, 1, tzinfo=UTC)
 
@@ -54,22 +54,22 @@ class DrillServerWork(NamedTuple):
     image: str
     #: The seccomp profile of the nodes that allows the server a network namespace of its own.
     seccomp_profile: str
-    #: Of the container; empty: the default ones.
+    #: The container's resources; empty for the defaults.
     resources: Mapping[str, Any]
     #: The Secret with the seal's keys; empty: the server stays sealed.
     unseal_secret: str
 
 
 class JobWork(NamedTuple):
-    """The work of one Job."""
+    """Everything needed to build one Job and its supporting objects."""
 
     #: Owner of the objects, which are in its namespace.
     cluster: OpenBaoCluster
-    #: `names.BACKUP_COMPONENT` or `names.RESTORE_COMPONENT`; also the command, and the container's name.
+    #: `objects.BACKUP_COMPONENT` or `objects.RESTORE_COMPONENT`; also the command and the container's name.
     component: str
-    #: Of the Job.
+    #: The Job's name.
     name: str
-    #: Further labels of Job and pod.
+    #: Additional labels for the Job and its pod.
     labels: Mapping[str, str]
     #: Annotations of the Job, which the manager reads. Labels are too short for long names.
     annotations: Mapping[str, str]
@@ -91,9 +91,9 @@ class JobWork(NamedTuple):
     signing_secret: str = ""
     #: The program's command, with its options; empty: the component.
     command: tuple[str, ...] = ()
-    #: Whether the pod gets a login, and what else it needs to ask the servers.
+    #: Whether the pod gets credentials and certificates for connecting to the servers.
     asks_server: bool = True
-    #: False if it asks the servers without a login, as a restore that initialises them does.
+    #: False if it connects without logging in, as a restore that initialises the servers does.
     logs_in: bool = True
     #: Only for drills and restores: the Secret with the identities that decrypt backups.
     identity_secret: str = ""
@@ -109,7 +109,7 @@ class JobWork(NamedTuple):
 
 
 def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSettings) -> JobWork:
-    """A backup of this cluster. `settings` were made for it."""
+    """Describe the Job for a backup run. `settings` must have been built for that run."""
     backup = document.spec.backup
     if backup is None:
         raise InternalError("create the objects for a run", "the document has no spec.backup")
@@ -117,15 +117,15 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
     if settings.target.role_arn:
         environment["AWS_ROLE_ARN"] = settings.target.role_arn
         environment["AWS_WEB_IDENTITY_TOKEN_FILE"] = settings.credentials.role_token
-    about = {objects.SLOT: _time(run.slot), objects.TRY: str(run.number)}
+    run_annotations = {objects.SLOT: _time(run.slot), objects.TRY: str(run.number)}
     if backup.fallback_names:
-        about[objects.FALLBACK] = backup.fallback_names[0]
+        run_annotations[objects.FALLBACK] = backup.fallback_names[0]
     return JobWork(
         cluster=document,
         component=objects.BACKUP_COMPONENT,
         name=run.name,
         labels={objects.BACKUP_TYPE: BACKUP_TYPES[run.trigger]},
-        annotations=_about(document, run.key) | about,
+        annotations=_about(document, run.key) | run_annotations,
         key=run.key,
         template=backup.job_template or JobTemplate(),
         image=backup.image,
@@ -134,15 +134,16 @@ def work_of_backup(document: OpenBaoCluster, run: StartRun, settings: RunSetting
         bao=settings.bao,
         login_secret=_secret_of(document.login),
         targets=(MountedTarget("credentials", settings.target, settings.credentials),),
-        others=tuple(each.target for each in backup.secondaries),
+        others=tuple(secondary.target for secondary in backup.secondaries),
         signing_key=settings.signing_key,
         signing_secret=backup.signing.secret_ref.name if backup.signing else "",
     )
 
 
 def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> JobWork:
-    """The task in the Job's name, such as a check. It has the same identity as the cluster's backups."""
-    task, backup = task_of_run(name), document.spec.backup
+    """Describe the Job for the task that `name` encodes. It has the identity of the cluster's backups."""
+    task = task_of_run(name)
+    backup = document.spec.backup
     if task is None or backup is None:
         raise InternalError(
             f"create the Job {name}", "the run is not a task, or the document has no spec.backup"
@@ -163,16 +164,17 @@ def work_of_task(document: OpenBaoCluster, name: str, settings: RunSettings) -> 
 
 
 def without_other_disks(work: JobWork, document: OpenBaoCluster) -> JobWork:
-    """The work without the volumes that only the document's other targets need: a dead one blocks a pod."""
+    """Remove the volumes that only other targets need, since an unavailable volume blocks the pod."""
     backup = document.spec.backup
-    every = [backup.target, *(each.target for each in backup.secondaries)] if backup else []
-    return work._replace(template=template_for(work.template, [each.target for each in work.targets], every))
+    all_targets = [backup.target, *(secondary.target for secondary in backup.secondaries)] if backup else []
+    used_targets = [mounted.target for mounted in work.targets]
+    return work._replace(template=template_for(work.template, used_targets, all_targets))
 
 
 def _with_copies(work: JobWork, settings: RunSettings, copies: BackupLocation) -> JobWork:
-    """The same with a second target, and with nothing for the servers, which it does not ask.
+    """Add a copy's second target, and remove the server access that a copy does not need.
 
-    It may use two AWS roles, so the settings name them, and not a variable.
+    A copy may use two AWS roles, so they are passed in the settings rather than in `AWS_ROLE_ARN`.
     """
     return work._replace(
         environment=of_backup.to_environment(settings),
@@ -197,32 +199,37 @@ def _drill_server(backup: BackupSpec) -> DrillServerWork | None:
 def work_of_restore(
     restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str, settings: RestoreSettings
 ) -> JobWork:
-    """A restore into this cluster by the Job `name`. `settings` were made for it.
+    """Describe the Job `name` for a restore into `cluster`. `settings` must have been built for it.
 
-    A restore may use two AWS roles, so the settings name them, and not a variable.
+    A restore may use two AWS roles, so they are passed in the settings rather than in `AWS_ROLE_ARN`.
     """
-    places = {"credentials": settings.source, "safety-credentials": settings.safety}
+    locations = {"credentials": settings.source, "safety-credentials": settings.safety}
     targets = [
-        MountedTarget(name, place.target, place.credentials) for name, place in places.items() if place
+        MountedTarget(volume, location.target, location.credentials)
+        for volume, location in locations.items()
+        if location
     ]
     targets += (
         MountedTarget(
-            f"fallback-{other.name}",
-            other.location.target,
-            other.location.credentials,
-            optional=not other.fallback,
+            f"fallback-{source.name}",
+            source.location.target,
+            source.location.credentials,
+            optional=not source.fallback,
         )
-        for other in settings.other_sources
-        if other.is_mounted_in_job
+        for source in settings.other_sources
+        if source.is_mounted_in_job
     )
     backup = cluster.spec.backup
-    about = {objects.RESTORE_NAME: restore.metadata.name, objects.RESTORE_UID: restore.metadata.uid}
+    restore_annotations = {
+        objects.RESTORE_NAME: restore.metadata.name,
+        objects.RESTORE_UID: restore.metadata.uid,
+    }
     return JobWork(
         cluster=cluster,
         component=objects.RESTORE_COMPONENT,
         name=name,
         labels={},
-        annotations=_about(cluster, settings.choice.key) | about,
+        annotations=_about(cluster, settings.choice.key) | restore_annotations,
         key=settings.choice.key,
         template=restore_template(restore, cluster),
         image=restore.spec.image,
@@ -239,8 +246,11 @@ def work_of_restore(
 
 
 def _about(cluster: OpenBaoCluster, key: str) -> dict[str, str]:
-    named = {objects.KEY: key} if key else {}
-    return named | {objects.CLUSTER_NAME: cluster.metadata.name, objects.CLUSTER_UID: cluster.metadata.uid}
+    key_annotation = {objects.KEY: key} if key else {}
+    return key_annotation | {
+        objects.CLUSTER_NAME: cluster.metadata.name,
+        objects.CLUSTER_UID: cluster.metadata.uid,
+    }
 
 
 def _secret_of(login: Auth | None) -> str:

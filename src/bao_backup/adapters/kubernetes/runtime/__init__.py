@@ -1,4 +1,5 @@
-"""The ports `Runtime` and `RestoreRuntime` on Kubernetes: runs are Jobs, documents are objects.
+"""Implements the ports `Runtime` and `RestoreRuntime`: runs are Jobs, documents are custom resources.
 
-Never decides when to back up or restore. Start with `runtime`, then `restore_runtime`.
+Also has the watches and leader election. Never decides when to back up or restore. Start with `runtime`, then
+`restore_runtime`.
 """

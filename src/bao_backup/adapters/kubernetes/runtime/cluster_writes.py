@@ -1,11 +1,10 @@
-"""Writes status, lock and two annotations of a cluster's object; never its `spec`.
+"""Writes a cluster's status, lock, saved state and trigger annotation; never its `spec`.
 
-Each write names the resourceVersion that the decision was made from. The answer goes into the cache at once,
-before its watch event comes.
+Each write carries the resourceVersion that the decision was based on. The response goes into the cache
+immediately, before its watch event arrives.
 
-Writes the manager's memory of a cluster into its Lease, and a copy into the document's annotation.
-
-Either is enough. Admission policies of other operators refuse the annotation, and an older Role lacks Leases.
+The saved state goes into a Lease, with a copy in an annotation of the document. Either is enough: other
+operators' admission policies reject the annotation, and an older Role does not allow Leases.
 """
 
 from __future__ import annotations
@@ -36,20 +35,20 @@ from bao_backup.core.errors.kubernetes import (
 )
 from bao_backup.ports import Clock
 
-#: After so many server errors in a row a request stays: a webhook that is down refuses it in this way.
+#: Stop trying to clear a request after this many consecutive server errors, as a webhook that is down causes.
 MOST_FAILED_CLEARS = 3
-#: A field of the status that is only there for the other operator. No memory is needed for it.
+#: Status fields that exist only for the OpenBao operator. If they are pruned, no saved state is needed.
 _FOR_OTHERS = frozenset({"latestSnapshot"})
 
-#: Seconds until a refused annotation is tried again. A webhook that is down takes long to fail.
+#: The delay before retrying a rejected annotation. A webhook that is down takes long to fail.
 ANNOTATE_AGAIN_AFTER = 3600.0
 
 
 class ClusterWrites:
-    """Writes to the objects of clusters.
+    """Writes to OpenBaoCluster objects.
 
-    All methods raise KubernetesConflictError where the object was changed meanwhile, KubernetesMissingError
-    where it was deleted, and other KubernetesError types where the API server refuses the write.
+    Writes raise KubernetesConflictError if the object has changed, KubernetesMissingError if it was deleted,
+    and another KubernetesError if the API server rejects them.
     """
 
     def __init__(self, api: KubernetesApi, objects: ObjectCache, clock: Clock) -> None:
@@ -60,39 +59,39 @@ class ClusterWrites:
         self._lacking: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
         #: API versions whose installed CRD has pruned `status.conditions`.
         self._without_conditions: set[str] = set()
-        #: cluster's uid -> the request that could not be cleared, and how often
+        #: By cluster uid: the request that could not be cleared, and the number of failed attempts.
         self._uncleared: dict[str, tuple[str, int]] = {}
 
     async def status(
         self, cached: CachedCluster, status: BackupStatus, lock: OperationLock | None, ready: Condition | None
     ) -> None:
-        """Write status, lock and the condition `Ready` in one request, or none if nothing changed.
+        """Write status, lock and the `Ready` condition in one request, or skip it if nothing changed.
 
-        Fields that the installed CRD does not have go into the memory, which is written after the status.
+        Fields that the installed CRD lacks go into the saved state, which is written after the status.
         """
-        written = await self._status(cached, status, lock, ready)
-        needed = self._lacking[cached.api_version] - _FOR_OTHERS
+        updated = await self._status(cached, status, lock, ready)
+        pruned_fields = self._lacking[cached.api_version] - _FOR_OTHERS
         try:
-            await self._memory.write(written, memory_of(cached.uid, status) if needed else "")
+            await self._memory.write(updated, memory_of(cached.uid, status) if pruned_fields else "")
         except KubernetesError as error:
             if not error.transient and lock is not None and cached.read_lock() is None:
                 with suppress(KubernetesError):  # report the first error
-                    await self.lock(self._objects.document(cached.uid) or written, None)  # no run will start
+                    await self.lock(self._objects.document(cached.uid) or updated, None)  # no run will start
             raise
 
     def changes_ready(self, cached: CachedCluster, ready: Condition | None) -> bool:
-        """Whether `status` would write this condition."""
+        """Return whether `write_status` would change the `Ready` condition."""
         return self._conditions_patch(cached, ready) is not None
 
     async def lock(self, cached: CachedCluster, lock: OperationLock | None) -> None:
-        """Write the lock alone."""
+        """Write only the lock."""
         await self._patch_status(cached, {"operationLock": lock_patch(cached.raw_status(), lock)})
 
     async def clear_trigger(self, cached: CachedCluster) -> KubernetesError | None:
-        """Remove the request for a manual run. Returns the refusal if the request stays for good."""
+        """Remove the request for a manual run. If that fails permanently, return the error; else None."""
         try:
-            answer = await self._memory.annotate(cached, {cached.trigger_key: None})
-            if answer.trigger_key == cached.trigger_key:
+            updated = await self._memory.annotate(cached, {cached.trigger_key: None})
+            if updated.trigger_key == cached.trigger_key:
                 raise KubernetesRefusedError("remove an annotation", "the API server kept the annotation")
         except (KubernetesConflictError, KubernetesMissingError, KubernetesUnreachableError):
             raise
@@ -106,11 +105,11 @@ class ClusterWrites:
         return None
 
     def trigger_stays(self, cached: CachedCluster) -> bool:
-        """Whether the API server does not let the manager remove the present request."""
+        """Return whether the manager has stopped trying to remove the current request."""
         return self._failed_clears(cached) >= MOST_FAILED_CLEARS
 
     async def refresh(self, cached: CachedCluster) -> None:
-        """Read an object that was changed meanwhile: its watch event may be late."""
+        """Re-read the object into the cache, as after a conflict: its watch event may be late."""
         try:
             body = await self._api.get(cached.kind, cached.namespace, cached.name)
             self._objects.store_cluster(body, just_read=True)
@@ -122,7 +121,7 @@ class ClusterWrites:
         self._objects.drop_cluster({"metadata": {"uid": uid}})
 
     def cluster_gone(self, uid: str) -> None:
-        """Forget what was refused for a cluster."""
+        """Discard the failure counts and backoff of a deleted cluster."""
         self._uncleared.pop(uid, None)
         self._memory.forget(uid)
 
@@ -138,41 +137,45 @@ class ClusterWrites:
     async def _status(
         self, cached: CachedCluster, status: BackupStatus, lock: OperationLock | None, ready: Condition | None
     ) -> CachedCluster:
+        """Patch what differs, note which fields the CRD prunes, and return the updated cluster."""
         raw = cached.raw_status()
-        change: Json = {}
+        patch: Json = {}
         if backup := backup_patch(raw, status, self._lacking[cached.api_version]):
-            change["backup"] = backup
+            patch["backup"] = backup
         if lock != cached.read_lock():
-            change["operationLock"] = lock_patch(raw, lock)
+            patch["operationLock"] = lock_patch(raw, lock)
         if (conditions := self._conditions_patch(cached, ready)) is not None:
-            change["conditions"] = conditions or None
-        if not change:
+            patch["conditions"] = conditions or None
+        if not patch:
             return cached
-        answer = await self._patch_status(cached, change)
-        self._lacking[cached.api_version] |= lacks(answer.get("status") or {}, status)
-        if change.get("conditions") and "conditions" not in (answer.get("status") or {}):
+        response = await self._patch_status(cached, patch)
+        self._lacking[cached.api_version] |= lacks(response.get("status") or {}, status)
+        if patch.get("conditions") and "conditions" not in (response.get("status") or {}):
             self._without_conditions.add(cached.api_version)
-        return CachedCluster.of(answer)
+        return CachedCluster.of(response)
 
     async def _patch_status(self, cached: CachedCluster, change: Json) -> Json:
         body = {"metadata": {"resourceVersion": cached.version}, "status": change}
-        answer = await self._api.patch(cached.kind, cached.namespace, cached.name, body, part="status")
-        self._objects.store_cluster(answer, by_us=True)
-        return answer
+        response = await self._api.patch(cached.kind, cached.namespace, cached.name, body, part="status")
+        self._objects.store_cluster(response, by_us=True)
+        return response
 
 
 class MemoryWrites:
-    """Sends no request while the memory is unchanged, or the CRD has room for the whole status."""
+    """Writes the saved state. Sends no request if it is unchanged, or if the CRD fits the whole status."""
 
     def __init__(self, api: KubernetesApi, objects: ObjectCache, clock: Clock) -> None:
         self._api = api
         self._objects = objects
         self._clock = clock
-        #: cluster's uid -> until when its annotation is left alone
+        #: By cluster uid: the monotonic time before which a rejected annotation is not retried.
         self._refused: dict[str, float] = {}
 
     async def write(self, cached: CachedCluster, text: str) -> None:
-        """Store the memory; an empty text removes it. Raises a KubernetesError if neither place takes it."""
+        """Save the state, or remove it if it is empty.
+
+        Raises a KubernetesError if neither the annotation nor the Lease could be written.
+        """
         now = self._clock.monotonic()
         if cached.memory != text and self._refused.get(cached.uid, now) <= now:
             try:
@@ -189,14 +192,14 @@ class MemoryWrites:
                 raise
 
     async def annotate(self, cached: CachedCluster, annotations: Mapping[str, str | None]) -> CachedCluster:
-        """Set or remove annotations of the document, and return it."""
+        """Set or remove annotations of the document, and return the updated cluster."""
         metadata = {"resourceVersion": cached.version, "annotations": annotations}
-        answer = await self._api.patch(cached.kind, cached.namespace, cached.name, {"metadata": metadata})
-        self._objects.store_cluster(answer, by_us=True)
-        return CachedCluster.of(answer)
+        response = await self._api.patch(cached.kind, cached.namespace, cached.name, {"metadata": metadata})
+        self._objects.store_cluster(response, by_us=True)
+        return CachedCluster.of(response)
 
     def forget(self, uid: str) -> None:
-        """Try the annotation again at the next write."""
+        """Retry the cluster's annotation at the next write."""
         self._refused.pop(uid, None)
 
     def _holds(self, uid: str, text: str) -> bool:
@@ -204,24 +207,26 @@ class MemoryWrites:
         return cached is not None and cached.newest_memory == text
 
     async def _write_lease(self, cached: CachedCluster, text: str) -> None:
-        known, body = self._objects.memories.get(cached.uid), lease_of(cached, text)
-        if known is None and not text and not cached.memory:
+        cached_lease = self._objects.memories.get(cached.uid)
+        body = lease_of(cached, text)
+        if cached_lease is None and not text and not cached.memory:
             return
-        if known is not None and known.text == text and self._holds(cached.uid, text):
+        if cached_lease is not None and cached_lease.text == text and self._holds(cached.uid, text):
             return
         try:
-            self._objects.store_memory(Memory.of(await self._send(body, known)))
+            self._objects.store_memory(Memory.of(await self._send(body, cached_lease)))
         except KubernetesConflictError:
-            # Another manager wrote it. Leases are not watched, so read it for the next round.
+            # Another manager wrote it. Leases are not watched, so read it for the next reconcile.
             with suppress(KubernetesMissingError):
-                found = await self._api.get(LEASES, cached.namespace, lease_name(cached.uid))
-                self._objects.store_memory(Memory.of(found))
+                latest = await self._api.get(LEASES, cached.namespace, lease_name(cached.uid))
+                self._objects.store_memory(Memory.of(latest))
             raise
 
     async def _send(self, body: Json, known: Memory | None) -> Json:
-        namespace, name = body["metadata"]["namespace"], body["metadata"]["name"]
+        namespace = body["metadata"]["namespace"]
+        name = body["metadata"]["name"]
         if known is not None:
             with suppress(KubernetesMissingError):  # somebody deleted it
-                change = {"metadata": body["metadata"] | {"resourceVersion": known.version}}
-                return await self._api.patch(LEASES, namespace, name, change)
+                patch = {"metadata": body["metadata"] | {"resourceVersion": known.version}}
+                return await self._api.patch(LEASES, namespace, name, patch)
         return await self._api.create(LEASES, namespace, body)

@@ -1,7 +1,4 @@
-"""Counts of finished runs, for metrics.
-
-Counts of finished restores, for metrics.
-"""
+"""Counters of finished backups and restores, and the durations of restores, for metrics."""
 
 from __future__ import annotations
 
@@ -22,14 +19,17 @@ class RunCounts:
 
     succeeded: int = 0
     failed: int = 0
-    #: Backups that their retention dropped.
+    #: The number of backups that retention deleted in these runs.
     dropped: int = 0
 
     def see(self, result: Result) -> None:
         """Count a finished run."""
-        self.succeeded += result.succeeded
-        self.failed += not result.succeeded
-        self.dropped += result.retention.dropped_count if result.retention else 0
+        if result.succeeded:
+            self.succeeded += 1
+        else:
+            self.failed += 1
+        if result.retention:
+            self.dropped += result.retention.dropped_count
 
 
 @dataclass(slots=True)
@@ -37,33 +37,39 @@ class RestoreCounts:
     """Counts of a cluster's finished restores since the manager started."""
 
     succeeded: int = 0
-    #: All failures, with those whose outcome is unknown and those that left the server sealed.
+    #: All failures, including those whose outcome is unknown and those that left the server sealed.
     failed: int = 0
     unknown: int = 0
-    #: Those failures, and the restores that initialised a server which waits for its unseal keys.
+    #: Failures that left the server sealed, and restores that initialised a server which awaits unsealing.
     sealed: int = 0
 
     def see(self, before: RestorePhase, status: RestoreStatus) -> None:
-        """Count the restore if its written status is final, and its phase `before` was not."""
+        """Count the restore if `status` is final and `previous_phase` was not."""
         if status.phase not in FINAL_PHASES or before in FINAL_PHASES:
             return
+        if status.phase is RestorePhase.COMPLETED:
+            self.succeeded += 1
+        if status.phase is RestorePhase.FAILED:
+            self.failed += 1
         condition = status.condition("RestoreComplete")
-        self.succeeded += status.phase is RestorePhase.COMPLETED
-        self.failed += status.phase is RestorePhase.FAILED
-        self.unknown += condition is not None and condition.reason == RestoreUnknownError.reason
+        if condition is not None and condition.reason == RestoreUnknownError.reason:
+            self.unknown += 1
+        if condition is not None and condition.reason == RestoreSealedError.reason:
+            self.sealed += 1
         action = status.condition(ACTION_REQUIRED)
-        self.sealed += condition is not None and condition.reason == RestoreSealedError.reason
-        self.sealed += action is not None and action.reason == UNSEAL
+        if action is not None and action.reason == UNSEAL:
+            self.sealed += 1
 
 
 def last_durations(restores: Iterable[CachedRestore]) -> dict[Place, timedelta]:
-    """How long the last successful restore of each cluster took, of those whose documents still exist."""
-    last: dict[Place, tuple[datetime, timedelta]] = {}
+    """Return the duration of each cluster's last successful restore whose document still exists."""
+    latest: dict[Place, tuple[datetime, timedelta]] = {}
     for restore in restores:
-        status, place = restore.read_status(), (restore.namespace, restore.cluster)
-        ended = status.completion_time
-        if status.phase is not RestorePhase.COMPLETED or ended is None or status.start_time is None:
+        status = restore.read_status()
+        cluster = (restore.namespace, restore.cluster)
+        completed_at = status.completion_time
+        if status.phase is not RestorePhase.COMPLETED or completed_at is None or status.start_time is None:
             continue
-        if place not in last or last[place][0] < ended:
-            last[place] = ended, ended - status.start_time
-    return {place: took for place, (_, took) in last.items()}
+        if cluster not in latest or latest[cluster][0] < completed_at:
+            latest[cluster] = completed_at, completed_at - status.start_time
+    return {cluster: duration for cluster, (_, duration) in latest.items()}

@@ -1,8 +1,7 @@
-"""Events (v1) of a cluster or a restore, as `kubectl describe` shows them.
+"""Builds the Events (v1) of clusters and restores, and backfills those that a previous manager lost.
 
-Writes the events that an earlier manager left out: it may have died between a status and its events.
-
-The status tells what happened. Why there is no outbox: docs/decisions/0006-where-the-operator-remembers.md.
+A manager may die between writing a status and its events. The missing events are reconstructed from the
+status. Why there is no outbox: docs/decisions/0006-where-the-operator-remembers.md.
 """
 
 from __future__ import annotations
@@ -31,9 +30,9 @@ LONGEST_MESSAGE = 1000
 
 #: Kubernetes deletes events after an hour, so an older one that is missing was not lost.
 KEPT = timedelta(minutes=55)
-#: The clocks of a run and of the manager may differ by so much.
+#: The tolerated difference between the clocks of a run and the manager.
 SKEW = timedelta(minutes=1)
-#: An event is recognised by so many characters of its subject.
+#: Events are matched on this many leading characters of their subject.
 _COMPARED = 200
 #: Reasons of conditions that come with a warning of the same reason and message.
 _WARNINGS = frozenset(
@@ -42,7 +41,7 @@ _WARNINGS = frozenset(
 
 
 def trigger_stays(cached: CachedCluster, why: str) -> RecordEvent:
-    """Tells that an accepted request could not be cleared."""
+    """Build the event for an accepted request whose annotation could not be removed."""
     message = f"the request {cached.trigger[:100]!r} runs only once, but its annotation was not removed"
     return RecordEvent(
         reason="TriggerNotCleared", message=f"{message}: use a new value for the next request ({why})"
@@ -50,7 +49,7 @@ def trigger_stays(cached: CachedCluster, why: str) -> RecordEvent:
 
 
 def twin_ignored(cached: CachedCluster) -> RecordEvent:
-    """Tells which of two documents with one name counts."""
+    """Build the warning that says which of two documents with the same name is in effect."""
     message = (
         f"this {cached.api_version} document is used; the {cached.twin} document of the same name is ignored"
     )
@@ -58,8 +57,8 @@ def twin_ignored(cached: CachedCluster) -> RecordEvent:
 
 
 def event_of(kind: str, cached: CachedCluster | CachedRestore, event: RecordEvent, now: datetime) -> Json:
-    """The event object about an object of this kind."""
-    moment = now.strftime("%Y-%m-%dT%H:%M:%SZ")
+    """Build the Kubernetes Event manifest for an event about `cached`, an object of this kind."""
+    timestamp = now.strftime("%Y-%m-%dT%H:%M:%SZ")
     return {
         "apiVersion": "v1",
         "kind": "Event",
@@ -76,30 +75,31 @@ def event_of(kind: str, cached: CachedCluster | CachedRestore, event: RecordEven
         "reason": event.reason,
         "message": event.message[:LONGEST_MESSAGE],
         "source": {"component": OURS},
-        "firstTimestamp": moment,
-        "lastTimestamp": moment,
+        "firstTimestamp": timestamp,
+        "lastTimestamp": timestamp,
         "count": 1,
     }
 
 
 class _Fact(NamedTuple):
-    """Something that a status shows, and that has an event."""
+    """An event that should exist, according to a status."""
 
     at: datetime | None
     reason: str
-    #: A part of the message of its event.
+    #: A substring of the event's message.
     subject: str
-    #: What comes before that in the message.
+    #: The text that precedes `subject` in the message.
     cause: str = ""
     warning: bool = False
 
     def is_told_by(self, reason: str, message: str, time: datetime) -> bool:
-        same = self.reason == reason or (self.reason, reason) == ("BackupFailed", "BackupMissed")
-        return same and self.subject[:_COMPARED] in message and time >= (self.at or time) - SKEW
+        """Return whether an existing event with this reason, message and time is the expected one."""
+        same_reason = self.reason == reason or (self.reason, reason) == ("BackupFailed", "BackupMissed")
+        return same_reason and self.subject[:_COMPARED] in message and time >= (self.at or time) - SKEW
 
 
 class LostEvents:
-    """Create it after the first listing, before any status is written."""
+    """Writes the events that a previous manager lost. Create it after the first list, before any write."""
 
     def __init__(self, cache: ObjectCache, now: datetime) -> None:
         self._now = now
@@ -108,24 +108,31 @@ class LostEvents:
     async def write(
         self, api: KubernetesApi, namespaces: Sequence[str], failed: Callable[[BaoBackupError], None]
     ) -> None:
-        """Write them. No request is sent unless a status shows something recent."""
-        objects, self._objects = self._objects, []
+        """Create the missing events. Sends no request unless a status shows recent activity."""
+        objects = self._objects
+        self._objects = []
+        # By the namespace to list events in, then by uid.
         recent: defaultdict[str, dict[str, tuple[CachedCluster | CachedRestore, list[_Fact]]]]
         recent = defaultdict(dict)
         for cached in objects:
-            if facts := [each for each in _facts(cached) if each.at and self._now - each.at < KEPT]:
-                recent[cached.namespace if namespaces else ""][cached.uid] = cached, facts
-            await asyncio.sleep(0)  # thousands in a row would block everything else
-        for namespace, untold in recent.items():
+            expected = [event for event in _facts(cached) if event.at and self._now - event.at < KEPT]
+            if expected:
+                recent[cached.namespace if namespaces else ""][cached.uid] = cached, expected
+            await asyncio.sleep(0)  # thousands in a row would starve the event loop
+        for namespace, missing in recent.items():
             try:
                 async for body in api.list(EVENTS, namespace, fieldSelector=f"source={OURS}"):
-                    if (known := untold.get(body["involvedObject"].get("uid"))) and body.get("lastTimestamp"):
-                        time = datetime.fromisoformat(body["lastTimestamp"])
-                        told = body.get("reason", ""), body.get("message", ""), time
-                        known[1][:] = [each for each in known[1] if not each.is_told_by(*told)]
-                for cached, facts in untold.values():
-                    for fact in facts:
-                        await api.create(EVENTS, cached.namespace, self._event(cached, fact))
+                    entry = missing.get(body["involvedObject"].get("uid"))
+                    if entry is None or not body.get("lastTimestamp"):
+                        continue
+                    time = datetime.fromisoformat(body["lastTimestamp"])
+                    reason = body.get("reason", "")
+                    message = body.get("message", "")
+                    _, expected = entry
+                    expected[:] = [event for event in expected if not event.is_told_by(reason, message, time)]
+                for cached, expected in missing.values():
+                    for event in expected:
+                        await api.create(EVENTS, cached.namespace, self._event(cached, event))
             except KubernetesError as error:
                 failed(error)
 
@@ -147,32 +154,36 @@ def _facts(cached: CachedCluster | CachedRestore) -> Iterator[_Fact]:
 def _of_backups(status: BackupStatus) -> Iterator[_Fact]:
     if attempt := status.attempt:
         yield _Fact(attempt.accepted, "BackupStarted", attempt.start_message)
-    if good := status.last_successful_backup:
-        yield _Fact(good.time, "BackupCompleted", good.key)
+    if last_backup := status.last_successful_backup:
+        yield _Fact(last_backup.time, "BackupCompleted", last_backup.key)
     yield _Fact(
         status.last_failure_time,
         "BackupFailed",
         status.last_failure_message,
         status.last_failure_reason,
-        True,
+        warning=True,
     )
-    if (waiting := status.waiting) and (ready := status.condition("BackupReady")):
-        at = waiting.slot if ready.reason == waiting.reason else None
-        yield _Fact(at, "BackupBlocked", waiting.reason, warning=True)
-    for each in status.conditions:
-        if each.reason in _WARNINGS and each.type != "BackupReady":
-            yield _Fact(each.last_transition_time, each.reason, each.message, warning=True)
+    waiting = status.waiting
+    if waiting and (ready := status.condition("BackupReady")):
+        blocked_at = waiting.slot if ready.reason == waiting.reason else None
+        yield _Fact(blocked_at, "BackupBlocked", waiting.reason, warning=True)
+    for condition in status.conditions:
+        if condition.reason in _WARNINGS and condition.type != "BackupReady":
+            yield _Fact(condition.last_transition_time, condition.reason, condition.message, warning=True)
 
 
 def _of_upkeep(status: BackupStatus) -> Iterator[_Fact]:
     for kind in kinds_of(None, status):
-        work = kind.status_in(status) or UpkeepStatus()
-        if active := work.active:
+        kind_status = kind.status_in(status) or UpkeepStatus()
+        if active := kind_status.active:
             yield _Fact(active.started_at, f"{kind.event}Started", active.name)
-        if (last := work.last) and last.outcome == "Passed":
-            yield _Fact(last.finished_at, f"{kind.event}Completed", last.message)
-        elif last:
-            yield _Fact(last.finished_at, f"{kind.event}Failed", last.message, last.reason, True)
+        last_run = kind_status.last
+        if last_run and last_run.outcome == "Passed":
+            yield _Fact(last_run.finished_at, f"{kind.event}Completed", last_run.message)
+        elif last_run:
+            yield _Fact(
+                last_run.finished_at, f"{kind.event}Failed", last_run.message, last_run.reason, warning=True
+            )
 
 
 def _of_restore(name: str, status: RestoreStatus) -> Iterator[_Fact]:
@@ -183,4 +194,4 @@ def _of_restore(name: str, status: RestoreStatus) -> Iterator[_Fact]:
     elif status.phase is RestorePhase.COMPLETED:
         yield _Fact(status.completion_time, "RestoreCompleted", status.message)
     elif status.phase is RestorePhase.FAILED:
-        yield _Fact(status.completion_time, "RestoreFailed", status.message, status.reason, True)
+        yield _Fact(status.completion_time, "RestoreFailed", status.message, status.reason, warning=True)

@@ -1,6 +1,7 @@
-"""Tells whether the gate of a request still waits, by the heartbeat that it writes into an annotation.
+"""Detects whether a request's gate is still waiting, from the heartbeat it writes into an annotation.
 
-Only our own clock counts. The first heartbeat that a manager sees proves nothing: it may be days old.
+Only the manager's own clock is used. The first heartbeat that a manager observes does not count, since it may
+be days old.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from bao_backup.core.reconcile.backup.observed import Gate
 from bao_backup.core.run.request import has_gate
 from bao_backup.ports import Clock
 
-#: A gate without a heartbeat for so many seconds has ended.
+#: A gate that sends no heartbeat for this long has ended.
 SILENT_SECONDS = 20.0
 
 
@@ -23,12 +24,15 @@ SILENT_SECONDS = 20.0
 class _Heartbeat:
     value: str
     seen_at: float
-    #: Whether it came after the last decision.
+    #: Whether it arrived after the last decision.
     fresh: bool = False
 
 
 class Gates:
-    """The gates of all clusters. A cluster has two at most: one waits for a run, and one for its end."""
+    """Tracks the gates of all clusters.
+
+    A cluster has at most two: one waiting for its run to start, and one waiting for its run to finish.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -36,20 +40,21 @@ class Gates:
         self._seen: defaultdict[str, dict[str, _Heartbeat]] = defaultdict(dict)
 
     def of_request(self, cached: CachedCluster) -> Gate:
-        """The gate of the request that waits. A heartbeat counts for one decision."""
-        last = self._see(cached).get(cached.trigger)
-        if last is None:
+        """Return the gate state of the cluster's pending request. Each heartbeat counts for one call."""
+        heartbeat = self._see(cached).get(cached.trigger)
+        if heartbeat is None:
             return Gate.WAITS
-        fresh, last.fresh = last.fresh, False
-        if self._has_ended(last):
+        was_fresh = heartbeat.fresh
+        heartbeat.fresh = False
+        if self._has_ended(heartbeat):
             return Gate.ENDED
-        return Gate.WAITS if fresh else Gate.SILENT
+        return Gate.WAITS if was_fresh else Gate.SILENT
 
     def abandoned_run(self, cached: CachedCluster) -> str:
-        """The name of the run under way, if its gate has ended. Else empty."""
+        """Return the name of the active run if its gate has ended, else an empty string."""
         request, run = _accepted(cached)
-        last = self._see(cached).get(request)
-        return run if last is not None and self._has_ended(last) else ""
+        heartbeat = self._see(cached).get(request)
+        return run if heartbeat is not None and self._has_ended(heartbeat) else ""
 
     def forget(self, uid: str) -> None:
         """Forget a deleted cluster."""
@@ -59,18 +64,23 @@ class Gates:
         return last.value == GATE_ENDED or self._clock.monotonic() - last.seen_at > SILENT_SECONDS
 
     def _see(self, cached: CachedCluster) -> dict[str, _Heartbeat]:
-        before, now = self._seen.pop(cached.uid, {}), self._clock.monotonic()
-        writer, _, value = cached.gate.rpartition(" ")
-        for request in filter(has_gate, {cached.trigger, _accepted(cached)[0]}):
-            last = before.get(request) or _Heartbeat(value if writer == request else "", now)
-            if writer == request and value != last.value:
-                last = _Heartbeat(value, now, fresh=True)
-            self._seen[cached.uid][request] = last
+        """Update the heartbeats of the pending and the active request, and return them by request."""
+        previous = self._seen.pop(cached.uid, {})
+        now = self._clock.monotonic()
+        annotated_request, _, value = cached.gate.rpartition(" ")
+        active_request, _ = _accepted(cached)
+        for request in filter(has_gate, {cached.trigger, active_request}):
+            heartbeat = previous.get(request) or _Heartbeat(
+                value if annotated_request == request else "", now
+            )
+            if annotated_request == request and value != heartbeat.value:
+                heartbeat = _Heartbeat(value, now, fresh=True)
+            self._seen[cached.uid][request] = heartbeat
         return self._seen.get(cached.uid, {})
 
 
 def _accepted(cached: CachedCluster) -> tuple[str, str]:
-    """The request whose run is under way, and the run's name. Empty if there is none."""
+    """Return the request and the name of the active pre-upgrade run; empty strings if there is none."""
     status = cached.read_status()
     attempt = status.attempt
     if attempt is None or not attempt.under_way or attempt.trigger is not Trigger.PRE_UPGRADE:

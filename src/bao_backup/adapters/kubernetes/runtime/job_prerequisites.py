@@ -21,49 +21,49 @@ from bao_backup.core.errors.kubernetes import KubernetesConflictError, Kubernete
 from bao_backup.core.storage.providers import Provider
 from bao_backup.ports import Clock
 
-#: Annotations of a ServiceAccount by which a cloud gives its pods an identity.
+#: The ServiceAccount annotations that give its pods a cloud identity.
 IDENTITIES = tuple(name for provider in Provider for name in provider.facts.identity_annotations)
-#: After so many seconds the ServiceAccount is looked at again: somebody may delete it.
+#: How often the ServiceAccount is checked again, since it may have been deleted.
 ACCOUNT_CHECKED_EVERY = 3600.0
-#: Attempts to correct an object that others change at the same time.
+#: The maximum number of attempts to update an object, in case of write conflicts.
 ATTEMPTS = 3
 
 
 class RunParts:
-    """Creates both, and corrects them.
+    """Creates the ServiceAccount and the NetworkPolicy of Jobs, and corrects drift.
 
-    The NetworkPolicy is read before each Job: it keeps the run from other networks, so manual changes to the
-    policy are reverted.
+    The NetworkPolicy isolates the run, so it is read before each Job, and manual changes are reverted.
     """
 
     def __init__(self, api: KubernetesApi, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        #: cluster's uid -> name of a NetworkPolicy or ServiceAccount -> digest of both as they were last
-        #: ensured, and until when the ServiceAccount counts as unchanged; restores have their own
+        #: By cluster uid, then by the name of the NetworkPolicy or ServiceAccount (restores have their own):
+        #: the digest of both manifests as last applied, and until when the ServiceAccount is assumed
+        #: unchanged.
         self._ensured: dict[str, dict[str, tuple[bytes, float]]] = {}
 
     async def ensure(self, uid: str, namespace: str, objects: RunObjects) -> None:
-        """Create both, or correct them if they differ from `objects`. Raises a KubernetesError."""
-        desired = sha256(msgspec.json.encode((objects.service_account, objects.network_policy))).digest()
-        part = objects.network_policy or objects.service_account
-        name = part["metadata"]["name"] if part is not None else ""
-        found, until = self._ensured.get(uid, {}).get(name, (b"", 0.0))
-        exists = found == desired and self._clock.monotonic() < until
-        if objects.service_account is not None and not exists:
+        """Create both objects, or update them if they differ from `objects`. Raises a KubernetesError."""
+        digest = sha256(msgspec.json.encode((objects.service_account, objects.network_policy))).digest()
+        manifest = objects.network_policy or objects.service_account
+        name = manifest["metadata"]["name"] if manifest is not None else ""
+        applied_digest, valid_until = self._ensured.get(uid, {}).get(name, (b"", 0.0))
+        is_current = applied_digest == digest and self._clock.monotonic() < valid_until
+        if objects.service_account is not None and not is_current:
             await self._ensure(SERVICE_ACCOUNTS, namespace, objects.service_account)
         if objects.network_policy is not None:
-            await self._ensure(NETWORK_POLICIES, namespace, objects.network_policy, exists=exists)
-        if not exists:
-            until = self._clock.monotonic() + ACCOUNT_CHECKED_EVERY
-            self._ensured.setdefault(uid, {})[name] = desired, until
+            await self._ensure(NETWORK_POLICIES, namespace, objects.network_policy, exists=is_current)
+        if not is_current:
+            valid_until = self._clock.monotonic() + ACCOUNT_CHECKED_EVERY
+            self._ensured.setdefault(uid, {})[name] = digest, valid_until
 
     def recheck(self, uid: str) -> None:
-        """Read both again before the next Job: a wrong one may have caused a failure."""
+        """Check both objects again before the next Job, since a wrong one may have caused a failure."""
         self._ensured.pop(uid, None)
 
     async def _ensure(self, kind: Kind, namespace: str, body: Json, *, exists: bool = False) -> None:
-        """Create the object, or correct it where it is ours; with `exists` it is read first."""
+        """Create the object, or update it with retries on conflict. With `exists`, start by reading it."""
         if not exists:
             try:
                 await self._api.create(kind, namespace, body)
@@ -72,55 +72,66 @@ class RunParts:
             else:
                 return
         for _ in range(ATTEMPTS - 1):
-            with suppress(KubernetesConflictError):  # somebody changed it after it was read: read it again
+            with suppress(KubernetesConflictError):  # it changed after it was read: retry
                 await self._correct(kind, namespace, body)
                 return
         await self._correct(kind, namespace, body)
 
     async def _correct(self, kind: Kind, namespace: str, body: Json) -> None:
-        """Correct the object where it is ours; KubernetesConflictError where it was changed meanwhile."""
+        """Create the object if it is missing, or patch it if it has drifted and bao-backup manages it.
+
+        Raises KubernetesConflictError if it changes between the read and the write.
+        """
         name = body["metadata"]["name"]
         try:
-            found = await self._api.get(kind, namespace, name)
+            actual = await self._api.get(kind, namespace, name)
         except KubernetesMissingError:
             await self._api.create(kind, namespace, body)
             return
         desired = (
             _without_other_identities(body)
             if kind == SERVICE_ACCOUNTS
-            else _without_other_selectors(body, found)
+            else _without_other_selectors(body, actual)
         )
-        if not _contains(found, desired) and (found["metadata"].get("labels") or {}).get(MANAGED_BY) == OURS:
-            version = {"resourceVersion": found["metadata"]["resourceVersion"]}
-            change = desired | {"metadata": desired["metadata"] | version}
-            await self._api.patch(kind, namespace, name, change)
+        if (
+            not _contains(actual, desired)
+            and (actual["metadata"].get("labels") or {}).get(MANAGED_BY) == OURS
+        ):
+            version = {"resourceVersion": actual["metadata"]["resourceVersion"]}
+            patch = desired | {"metadata": desired["metadata"] | version}
+            await self._api.patch(kind, namespace, name, patch)
 
 
 def _without_other_identities(body: Json) -> Json:
-    """Set the annotations of other cloud identities to null, which removes them."""
+    """Return the ServiceAccount as a merge patch that removes the annotations of other cloud identities."""
     metadata = body["metadata"]
     annotations = dict.fromkeys(IDENTITIES) | (metadata.get("annotations") or {})
     return body | {"metadata": metadata | {"annotations": annotations}}
 
 
 def _without_other_selectors(body: Json, found: Json) -> Json:
-    """Remove additional selectors from the NetworkPolicy: the pods might not match them."""
-    selector, current = body["spec"]["podSelector"], (found.get("spec") or {}).get("podSelector") or {}
-    labels = dict.fromkeys(current.get("matchLabels") or {}) | (selector.get("matchLabels") or {})
-    exact = {"matchExpressions": None} | selector | {"matchLabels": labels}
-    return body | {"spec": body["spec"] | {"podSelector": exact}}
+    """Return the NetworkPolicy as a merge patch that removes extra selectors, which pods might not match."""
+    selector = body["spec"]["podSelector"]
+    actual_selector = (found.get("spec") or {}).get("podSelector") or {}
+    labels = dict.fromkeys(actual_selector.get("matchLabels") or {}) | (selector.get("matchLabels") or {})
+    selector_patch = {"matchExpressions": None} | selector | {"matchLabels": labels}
+    return body | {"spec": body["spec"] | {"podSelector": selector_patch}}
 
 
 def _contains(found: Any, desired: Any) -> bool:
-    """Whether all of `desired` is in `found`; others may have added to it.
+    """Return whether `actual` recursively contains all of `desired`. It may have additional keys.
 
-    The API server does not store empty fields.
+    A missing value counts as empty, because the API server does not store empty fields.
     """
     if isinstance(desired, dict):
         current = {} if found is None else found
-        return isinstance(current, dict) and all(_contains(current.get(k), v) for k, v in desired.items())
+        return isinstance(current, dict) and all(
+            _contains(current.get(key), value) for key, value in desired.items()
+        )
     if isinstance(desired, list):
         current = [] if found is None else found
-        same = isinstance(current, list) and len(current) == len(desired)
-        return same and all(_contains(k, w) for k, w in zip(current, desired, strict=True))
+        same_length = isinstance(current, list) and len(current) == len(desired)
+        return same_length and all(
+            _contains(item, desired_item) for item, desired_item in zip(current, desired, strict=True)
+        )
     return bool(found == desired)

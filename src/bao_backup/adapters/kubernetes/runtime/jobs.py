@@ -1,4 +1,4 @@
-"""Jobs as runs of backups and restores: created with what they need, read, and deleted."""
+"""Creates, observes and cleans up the Jobs that run backups, tasks and restores."""
 
 from __future__ import annotations
 
@@ -31,19 +31,19 @@ from bao_backup.core.errors.kubernetes import (
 from bao_backup.core.reconcile.backup.observed import Blocked, RecordEvent, Run, RunState
 from bao_backup.ports import Clock
 
-#: How long a Job is kept for people after its end is in the status, in seconds.
+#: How long a Job is kept for inspection once its result is in the status.
 KEPT_SECONDS = 24 * 3600
 
 
 class JobRuns:
-    """The Jobs of all clusters. The outcome of a finished Job is worked out once.
+    """Manages the Jobs of all clusters. The outcome of a finished Job is computed once, and cached.
 
     Args:
-        api: the API server.
-        cache: the objects as last seen.
-        clock: the time.
-        options: what all Jobs have in common.
-        record: called with the uid of a cluster and an event about it.
+        api: the Kubernetes API client.
+        cache: the object cache.
+        clock: the source of time.
+        options: the options shared by all Jobs.
+        record_event: called with the uid of a cluster and an event about it.
     """
 
     def __init__(
@@ -62,11 +62,11 @@ class JobRuns:
         self._parts = RunParts(api, clock)
         #: uid of a finished Job -> its run
         self._ended: dict[str, Run] = {}
-        #: uid of an unfinished Job -> why its pod does not start, as `RunWatch` last found
+        #: uid of an unfinished Job -> why its pod does not start, as `StuckJobMonitor` last found
         self.pending: dict[str, Blocked] = {}
 
     async def begin(self, uid: str, namespace: str, objects: RunObjects) -> None:
-        """Create the Job of the cluster `uid` and what it needs; raises a KubernetesError.
+        """Create the Job of the cluster `uid`, and its prerequisites. Raises a KubernetesError.
 
         A Job of that name may exist already, from an earlier start or from somebody else.
         """
@@ -78,19 +78,24 @@ class JobRuns:
             self._cache.store_job(await self._api.get(JOBS, namespace, job["metadata"]["name"]))
 
     async def _create(self, uid: str, namespace: str, job: Json) -> Json:
-        """Create the Job; with an earlier image if our own is refused. Else raise the first refusal."""
+        """Create the Job, falling back to earlier images if the manager's own is rejected.
+
+        Raises the first rejection if none is accepted.
+        """
         try:
             return await self._api.create(JOBS, namespace, job)
-        except KubernetesRefusedError as refusal:
+        except KubernetesRefusedError as rejection:
             job = deepcopy(job)
             container = job["spec"]["template"]["spec"]["containers"][0]
-            for image in self._options.earlier_images if container["image"] == self._options.image else ():
+            if container["image"] != self._options.image:
+                raise
+            for image in self._options.earlier_images:
                 container["image"] = image
                 with suppress(KubernetesRefusedError):
                     created = await self._api.create(JOBS, namespace, job)
                     message = (
                         f"{job['metadata']['name']} uses the earlier image {image}, because the current one "
-                        f"was rejected: {refusal.why}"
+                        f"was rejected: {rejection.why}"
                     )
                     await self._record(
                         uid, RecordEvent(reason="EarlierImageUsed", message=message, warning=True)
@@ -99,13 +104,13 @@ class JobRuns:
             raise
 
     async def of(self, job: Json, uid: str) -> Run:
-        """The run of a Job of the cluster `uid`; of another manager's Job only whether it has finished."""
+        """Return the Job as a run of the cluster `uid`. A Job created for anything else gets no result."""
         metadata = job["metadata"]
         if cluster_uid(job) != uid:
             return run_of_other_cluster(job)
-        ended = self._ended.get(metadata["uid"])
-        if ended is not None:
-            return ended
+        finished_run = self._ended.get(metadata["uid"])
+        if finished_run is not None:
+            return finished_run
         now = self._clock.now()
         pods, events = await self.read_pods_and_events(job) if needs_pods(job, now) else ([], [])
         run = run_of(job, pods, events, now)
@@ -119,32 +124,33 @@ class JobRuns:
         return replace(run, cannot_start=self.pending.get(metadata["uid"]))
 
     async def read_pods_and_events(self, job: Json) -> tuple[list[Json], list[Json]]:
-        """The Job's Pods, and the events of the Job and its Pods, deleted ones included.
+        """Fetch the Job's Pods, and the events of the Job and its Pods, including deleted Pods.
 
         The events of a successful Job are not read.
         """
-        namespace, name = job["metadata"]["namespace"], job["metadata"]["name"]
+        namespace = job["metadata"]["namespace"]
+        name = job["metadata"]["name"]
         selector = f"batch.kubernetes.io/controller-uid={job['metadata']['uid']}"
         pods = [pod async for pod in self._api.list(PODS, namespace, labelSelector=selector)]
         if (job.get("status") or {}).get("succeeded"):
             return pods, []
         events = await self._events_of(namespace, name)
-        for each in {pod["metadata"]["name"] for pod in pods} | set(created_pods(job, events)):
-            events += await self._events_of(namespace, each)
+        for pod_name in {pod["metadata"]["name"] for pod in pods} | set(created_pods(job, events)):
+            events += await self._events_of(namespace, pod_name)
         return pods, events
 
     async def forget(self, job: Json) -> Run | None:
-        """Give a Job whose end is in the status a time to live; returns its run the first time."""
+        """Mark a finished Job as recorded, and set its TTL. Return its run, but only the first time."""
         if not is_finished(job) or is_forgotten(job):
             return None
-        ended = self._ended.get(job["metadata"]["uid"])
+        finished_run = self._ended.get(job["metadata"]["uid"])
         await self.expire(job, KEPT_SECONDS)
-        return ended
+        return finished_run
 
     async def expire(self, job: Json, seconds: int) -> None:
-        """Mark that the Job's end is in the status, and have Kubernetes delete it after so many seconds.
+        """Mark the Job's result as recorded, and set `ttlSecondsAfterFinished` to `seconds`.
 
-        Nothing happens when it was deleted or replaced.
+        Does nothing if the Job was deleted or replaced.
         """
         annotations = {RECORDED: "true"}
         try:
@@ -152,26 +158,26 @@ class JobRuns:
         except KubernetesRefusedError:
             if not self._options.earlier_images:
                 raise
-            # The policy of an earlier chart, back after a rollback, allows no change to a Job of ours.
+            # After a rollback, an earlier chart's admission policy allows no change to our Jobs.
             await self.discard(job)
         self._ended.pop(job["metadata"]["uid"], None)
 
     async def release(self, job: Json) -> None:
-        """Start a Job that is held. Nothing happens when it was deleted or replaced."""
+        """Resume a held Job. Does nothing if it was deleted or replaced."""
         await self._change(job, {RELEASED: "true"}, {"suspend": False})
 
     async def _change(self, job: Json, annotations: Mapping[str, str], spec: Json) -> None:
-        """Change this Job, but not a later one of the same name."""
+        """Patch this Job, but never a later one with the same name."""
         metadata = job["metadata"]
-        change = {"metadata": {"uid": metadata["uid"], "annotations": annotations}, "spec": spec}
+        patch = {"metadata": {"uid": metadata["uid"], "annotations": annotations}, "spec": spec}
         try:
-            body = await self._api.patch(JOBS, metadata["namespace"], metadata["name"], change)
+            body = await self._api.patch(JOBS, metadata["namespace"], metadata["name"], patch)
         except KubernetesMissingError:
             self._cache.drop_job(job)
         except KubernetesRefusedError:
             await self.refresh(job)
-            there = self._cache.jobs.named(metadata["namespace"], metadata["name"])
-            if there is not None and there["metadata"]["uid"] == metadata["uid"]:
+            latest = self._cache.jobs.named(metadata["namespace"], metadata["name"])
+            if latest is not None and latest["metadata"]["uid"] == metadata["uid"]:
                 raise  # otherwise another Job has this name now
         else:
             self._cache.store_job(body, by_us=True)
@@ -179,9 +185,9 @@ class JobRuns:
     async def discard(self, job: Json) -> None:
         """Delete a finished or held Job with its Pods, unless it was changed since it was read."""
         metadata = job["metadata"]
-        names = metadata["namespace"], metadata["name"], metadata["uid"]
+        identity = metadata["namespace"], metadata["name"], metadata["uid"]
         try:
-            await self._api.delete(JOBS, *names, metadata["resourceVersion"])
+            await self._api.delete(JOBS, *identity, metadata["resourceVersion"])
         except KubernetesConflictError:
             await self.refresh(job)
             return
@@ -191,12 +197,12 @@ class JobRuns:
         self._cache.drop_job(job)
 
     async def find(self, namespace: str, name: str) -> None:
-        """Read the Job of that name from the API server, if it exists: its event may be late."""
+        """Read the named Job into the cache if it exists, since its watch event may be late."""
         with suppress(KubernetesMissingError):
             self._cache.store_job(await self._api.get(JOBS, namespace, name), by_us=True)
 
     async def refresh(self, job: Json) -> None:
-        """Read the Job again: its events may be late or lost."""
+        """Re-read the Job into the cache, since its watch events may be late or lost."""
         metadata = job["metadata"]
         try:
             body = await self._api.get(JOBS, metadata["namespace"], metadata["name"])
@@ -210,17 +216,17 @@ class JobRuns:
         self._parts.recheck(uid)
 
     async def _events_of(self, namespace: str, name: str) -> list[Json]:
-        field = f"involvedObject.name={name}"
-        return [event async for event in self._api.list(EVENTS, namespace, fieldSelector=field)]
+        selector = f"involvedObject.name={name}"
+        return [event async for event in self._api.list(EVENTS, namespace, fieldSelector=selector)]
 
 
 def run_of_other_cluster(job: Json) -> Run:
-    """The run of another cluster's Job, without its result."""
+    """Return the Job of another cluster or manager as an unmanaged run, without its result."""
     return replace(namesake(job), ours=False)
 
 
 def namesake(job: Json) -> Run:
-    """The run of a Job that has the name of a restore's run, but belongs to something else."""
+    """Return the Job as a run without reading its result, as for a Job that has taken a restore's name."""
     state = RunState.FINISHED if is_finished(job) else RunState.UNFINISHED
     metadata = job["metadata"]
     return Run(name=metadata["name"], state=state, ours=is_ours(job), uid=metadata["uid"], held=is_held(job))

@@ -1,7 +1,7 @@
-"""Leader election: the replica that holds the Lease (coordination.k8s.io/v1) manages.
+"""Leader election: only the replica that holds the Lease (coordination.k8s.io/v1) reconciles.
 
-A Lease has expired when it was not renewed for its duration by our own clock: the clocks of other machines
-may be wrong. Why not the library's own election: docs/decisions/0007-leader-election.md.
+A Lease expires if it is not renewed for its duration as measured by the local clock, because other machines'
+clocks may be wrong. Why not the library's own election: docs/decisions/0007-leader-election.md.
 """
 
 from __future__ import annotations
@@ -17,24 +17,24 @@ from bao_backup.core.health.finding import Finding
 from bao_backup.core.health.fleet import encode_findings
 from bao_backup.ports import Clock
 
-#: The values of Kubernetes' own controllers, in seconds.
+#: The defaults of Kubernetes' own controllers.
 DURATION = 15
 RENEW_WITHIN = 10.0
 RETRY_EVERY = 2.0
 
 
 class Lease:
-    """A Lease object, which at most one `identity` holds at a time.
+    """Acquires and renews a Lease, which at most one `identity` holds at a time.
 
     Args:
-        api: the API server.
-        namespace: where the Lease is.
-        name: its name.
-        identity: of this replica; no two replicas may have the same.
-        clock: for durations.
-        manages: the namespaces that the holder manages. Empty: all.
-        findings: the holder's findings about itself. Each renewal publishes them.
-        retry_every: how often to try to take or renew the Lease, in seconds.
+        api: the Kubernetes API client.
+        namespace: the Lease's namespace.
+        name: the Lease's name.
+        identity: this replica's unique identity.
+        clock: measures durations.
+        managed_namespaces: the namespaces that the holder manages; empty for all.
+        findings: returns the holder's findings about itself. Each renewal publishes them.
+        retry_period: the seconds between attempts to acquire or renew the Lease.
     """
 
     def __init__(
@@ -57,42 +57,42 @@ class Lease:
         self._manages = " ".join(manages)
         self._findings = findings
         self._retry_every = retry_every
-        #: Holder and renewal as last read, and when they last changed.
+        #: The holder and renewTime as last read, and the monotonic time at which they last changed.
         self._seen: tuple[str, str] = ("", "")
         self._seen_at = clock.monotonic()
-        #: The holder as last read; empty: none.
+        #: The holder as last read; empty if there is none.
         self.holder = ""
-        #: The API server's error at the last attempt; None: it answered.
+        #: The error of the last attempt; None if it succeeded or lost a conflict.
         self.trouble: KubernetesError | None = None
 
     async def acquire(self) -> None:
-        """Wait until this replica has the Lease."""
+        """Wait until this replica holds the Lease."""
         while not await self._try():  # noqa: ASYNC110 - the holder is on another machine
             await asyncio.sleep(self._retry_every)
 
     async def keep(self) -> None:
         """Renew the Lease until it is lost: another replica took it, or it was not renewed in time."""
-        renewed = self._clock.monotonic()
-        while (left := renewed + RENEW_WITHIN - self._clock.monotonic()) > 0:
-            before = self._clock.monotonic()
+        renewed_at = self._clock.monotonic()
+        while (remaining := renewed_at + RENEW_WITHIN - self._clock.monotonic()) > 0:
+            attempt_started = self._clock.monotonic()
             try:
                 # A request that hangs must not hide that the Lease is lost.
-                async with asyncio.timeout(left):
-                    ours = await self._try()
+                async with asyncio.timeout(remaining):
+                    is_leader = await self._try()
             except TimeoutError:
                 return
-            if ours:
-                renewed = before
+            if is_leader:
+                renewed_at = attempt_started
             elif self.trouble is None and self.holder != self._identity:
                 return
             await asyncio.sleep(self._retry_every)
 
     async def release(self) -> None:
-        """Release the Lease, so that another replica takes over at once. After an error it expires."""
+        """Release the Lease, so that another replica takes over immediately. If that fails, it expires."""
         try:
             try:
                 await self._give_back()
-            except KubernetesConflictError:  # our last renewal was still on its way
+            except KubernetesConflictError:  # our last renewal was still in flight
                 await self._give_back()
         except KubernetesError as error:
             self.trouble = error
@@ -104,16 +104,17 @@ class Lease:
             await self._api.replace(LEASES, self._namespace, self._name, lease)
 
     async def _try(self) -> bool:
-        """Take or renew the Lease; returns whether this replica has it now. An error is kept in `trouble`."""
+        """Try to acquire or renew the Lease, and return whether that worked. Errors go to `last_error`."""
         try:
-            ours = await self._take()
-        except KubernetesConflictError:
-            ours, self.trouble = False, None  # another replica was faster
-        except KubernetesError as error:
-            ours, self.trouble = False, error
-        else:
+            is_leader = await self._take()
+        except KubernetesConflictError:  # another replica was faster
             self.trouble = None
-        return ours
+            return False
+        except KubernetesError as error:
+            self.trouble = error
+            return False
+        self.trouble = None
+        return is_leader
 
     async def _take(self) -> bool:
         try:
@@ -126,35 +127,37 @@ class Lease:
         self.holder = spec.get("holderIdentity") or ""
         if self.holder != self._identity and self.holder and not self._has_expired(spec):
             return False
-        renewed = {
+        update = {
             "holderIdentity": self._identity,
             "leaseDurationSeconds": DURATION,
             "renewTime": _moment(),
         }
         if self.holder != self._identity:
-            renewed |= {"acquireTime": _moment(), "leaseTransitions": spec.get("leaseTransitions", 0) + 1}
-        lease |= {"metadata": self._marked(lease["metadata"]), "spec": spec | renewed}
+            update |= {"acquireTime": _moment(), "leaseTransitions": spec.get("leaseTransitions", 0) + 1}
+        lease |= {"metadata": self._marked(lease["metadata"]), "spec": spec | update}
         await self._api.replace(LEASES, self._namespace, self._name, lease)
         self.holder = self._identity
         return True
 
     def _has_expired(self, spec: Json) -> bool:
-        seen = (spec.get("holderIdentity") or "", spec.get("renewTime") or "")
-        if seen != self._seen:
-            self._seen, self._seen_at = seen, self._clock.monotonic()
+        """Return whether the holder and renewTime have stayed the same for the Lease's duration."""
+        record = (spec.get("holderIdentity") or "", spec.get("renewTime") or "")
+        if record != self._seen:
+            self._seen = record
+            self._seen_at = self._clock.monotonic()
         duration = spec.get("leaseDurationSeconds") or DURATION
         return self._clock.monotonic() - self._seen_at > float(duration)
 
     def _marked(self, metadata: Json) -> Json:
-        """The metadata with what `status` and `health` read."""
-        notes = {MANAGED_NAMESPACES: self._manages, FINDINGS: encode_findings(self._findings())}
+        """Return the metadata with the label and annotations that the commands `status` and `health` read."""
+        annotations = {MANAGED_NAMESPACES: self._manages, FINDINGS: encode_findings(self._findings())}
         return metadata | {
             "labels": (metadata.get("labels") or {}) | {MANAGED_BY: OURS},
-            "annotations": (metadata.get("annotations") or {}) | notes,
+            "annotations": (metadata.get("annotations") or {}) | annotations,
         }
 
     def _new(self) -> Json:
-        moment = _moment()
+        now = _moment()
         return {
             "apiVersion": "coordination.k8s.io/v1",
             "kind": "Lease",
@@ -162,13 +165,13 @@ class Lease:
             "spec": {
                 "holderIdentity": self._identity,
                 "leaseDurationSeconds": DURATION,
-                "acquireTime": moment,
-                "renewTime": moment,
+                "acquireTime": now,
+                "renewTime": now,
                 "leaseTransitions": 0,
             },
         }
 
 
 def _moment() -> str:
-    """The time as a MicroTime, for people."""
+    """Format the current time as a Kubernetes MicroTime. The election does not rely on its accuracy."""
     return datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")

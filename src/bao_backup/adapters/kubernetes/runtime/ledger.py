@@ -1,4 +1,4 @@
-"""The ledger of notifications in a ConfigMap, where the next leader finds it."""
+"""Stores the notification ledger in a ConfigMap, so that the next leader can load it."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CONFIG_MAPS = ("v1", "configmaps")
 #: Compressed, since a ConfigMap holds 1 MiB.
 _KEY = "ledger.json.zlib"
 _LARGEST = 64 * 1024 * 1024
-#: Messages wait for the ledger, and matter most when the API server hangs. In seconds.
+#: Kept short: notifications wait for the ledger, and matter most when the API server hangs.
 _TIMEOUT = 5.0
 
 
@@ -25,29 +25,32 @@ class LedgerConfigMap:
     """A `LedgerStore`. Create it in the event loop of `api`, and call it from another thread."""
 
     def __init__(self, api: KubernetesApi, namespace: str, name: str) -> None:
-        self._api, self._namespace, self._name = api, namespace, name
+        self._api = api
+        self._namespace = namespace
+        self._name = name
         self._loop = asyncio.get_running_loop()
 
     def load(self) -> bytes:
         try:
-            found = self._wait(self._api.get(CONFIG_MAPS, self._namespace, self._name))
+            config_map = self._wait(self._api.get(CONFIG_MAPS, self._namespace, self._name))
         except KubernetesMissingError:
             return b""
-        packed = b64decode((found.get("binaryData") or {}).get(_KEY, ""))
+        compressed = b64decode((config_map.get("binaryData") or {}).get(_KEY, ""))
         try:
-            return zlib.decompressobj().decompress(packed, _LARGEST)
+            return zlib.decompressobj().decompress(compressed, _LARGEST)
         except zlib.error:
-            return packed  # the ledger's reader reports it
+            return compressed  # the ledger's parser reports the corruption
 
     def save(self, content: bytes) -> None:
         data = {"binaryData": {_KEY: b64encode(zlib.compress(content)).decode()}}
         try:
             self._wait(self._api.patch(CONFIG_MAPS, self._namespace, self._name, data))
         except KubernetesMissingError:
-            head = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": self._name}}
-            self._wait(self._api.create(CONFIG_MAPS, self._namespace, head | data))
+            manifest = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": self._name}}
+            self._wait(self._api.create(CONFIG_MAPS, self._namespace, manifest | data))
 
     def _wait(self, call: Coroutine[Any, Any, T]) -> T:
+        """Run the coroutine in the event loop, and block this thread until it finishes or times out."""
         future = asyncio.run_coroutine_threadsafe(call, self._loop)
         try:
             return future.result(_TIMEOUT)

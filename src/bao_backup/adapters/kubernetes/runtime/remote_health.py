@@ -1,6 +1,6 @@
-"""Reads the health of operators and clusters from the API server, for commands.
+"""Reads the health of operators and their clusters from the API server, for commands.
 
-Reads the traces of operators for commands: Leases, Deployments, and the permissions of their accounts.
+An operator's health is inferred from its Lease, its Deployment, and its ServiceAccount's permissions.
 """
 
 from __future__ import annotations
@@ -34,28 +34,33 @@ from bao_backup.core.health.fleet import ClusterHealth, Fleet, decode_findings
 from bao_backup.core.health.manager import Installation, SeenDeployment, SeenLease, judge_installation
 
 _MANAGERS = f"{APP_NAME}={OURS},app.kubernetes.io/component=manager"
-_RELEASE_NAME, _RELEASE_NAMESPACE = "meta.helm.sh/release-name", "meta.helm.sh/release-namespace"
+_RELEASE_NAME = "meta.helm.sh/release-name"
+_RELEASE_NAMESPACE = "meta.helm.sh/release-namespace"
 _AUTHORIZATION = "authorization.k8s.io/v1"
 
 
 async def read_fleet(
     api: KubernetesApi, namespaces: Sequence[str], now: datetime, helm_options: Sequence[str] = ()
 ) -> Fleet:
-    """The health in these namespaces, or in all. Printed Helm commands get `helm_options`."""
+    """Read the health of the operators and clusters in these namespaces, or in all if none are given.
+
+    `helm_options` are added to suggested Helm commands.
+    """
     installation = await read_installation(api, namespaces)
-    clusters, created = [], {}
+    clusters = []
+    creation_times = {}
     for namespace in namespaces or ("",):
-        for cached, since in await list_with_creation(api, namespace):
-            created[cached.uid] = since
-            clusters.append(_health_of(cached, since, now))
-    clusters.sort(key=lambda each: each[:2])
-    return judge_installation(installation, clusters, namespaces, now, created, helm_options)
+        for cached, created_at in await list_with_creation(api, namespace):
+            creation_times[cached.uid] = created_at
+            clusters.append(_health_of(cached, created_at, now))
+    clusters.sort(key=lambda cluster: (cluster.namespace, cluster.name))
+    return judge_installation(installation, clusters, namespaces, now, creation_times, helm_options)
 
 
 async def read_manager_of(
     api: KubernetesApi, cluster: CachedCluster, now: datetime, helm_options: Sequence[str] = ()
 ) -> Fleet:
-    """As `read_fleet`, for one cluster: this needs no permission to list the others."""
+    """Like `read_fleet`, but for one cluster, so it needs no permission to list the others."""
     namespaces = (cluster.namespace,)
     installation = await read_installation(api, namespaces)
     return judge_installation(
@@ -64,25 +69,26 @@ async def read_manager_of(
 
 
 def _health_of(cached: CachedCluster, created: datetime, now: datetime) -> ClusterHealth:
-    (document, problems), status = cached.read_document(), cached.read_status()
-    result = assess(document, status, now, problems=problems, known_since=created)
+    document, problems = cached.read_document()
+    status = cached.read_status()
+    assessment = assess(document, status, now, problems=problems, known_since=created)
     return ClusterHealth(
         cached.namespace,
         cached.name,
         cached.uid,
         status,
-        result.findings,
-        result.deadline,
+        assessment.findings,
+        assessment.deadline,
         lambda: cached.read_document()[0],
     )
 
 
 async def read_installation(api: KubernetesApi, namespaces: Sequence[str]) -> Installation:
-    """What the user may read of the operators of these namespaces, or of all."""
-    leases, all_leases = await _list_visible(api, LEASES, namespaces, f"{MANAGED_BY}={OURS}")
-    deployments, all_deployments = await _list_visible(api, DEPLOYMENTS, namespaces, _MANAGERS)
-    complete = {LEASES[1]: all_leases, DEPLOYMENTS[1]: all_deployments}
-    unlistable = tuple(plural for plural, listed in complete.items() if not listed)
+    """Read the operators' Leases and Deployments, as far as the user's permissions allow."""
+    leases, leases_complete = await _list_visible(api, LEASES, namespaces, f"{MANAGED_BY}={OURS}")
+    deployments, deployments_complete = await _list_visible(api, DEPLOYMENTS, namespaces, _MANAGERS)
+    complete = {LEASES[1]: leases_complete, DEPLOYMENTS[1]: deployments_complete}
+    unlistable = tuple(plural for plural, is_complete in complete.items() if not is_complete)
     return Installation(
         leases=[_lease_of(body) for body in leases],
         deployments=[await _with_permissions(api, _deployment_of(body), namespaces) for body in deployments],
@@ -94,30 +100,40 @@ async def read_installation(api: KubernetesApi, namespaces: Sequence[str]) -> In
 async def _list_visible(
     api: KubernetesApi, kind: Kind, namespaces: Sequence[str], selector: str
 ) -> tuple[list[Json], bool]:
-    """The objects of all namespaces and True, or else those of the listable ones among these and False."""
+    """List the objects that the user may read. Return them, and whether the list is complete.
+
+    If a cluster-wide list is denied, falls back to those of `namespaces` that can be listed.
+    """
     with suppress(KubernetesDeniedError):
         return [body async for body in api.list(kind, labelSelector=selector)], True
-    found: list[Json] = []
+    objects: list[Json] = []
     for namespace in namespaces:
         with suppress(KubernetesDeniedError):
-            found += [body async for body in api.list(kind, namespace, labelSelector=selector)]
-    return found, False
+            objects += [body async for body in api.list(kind, namespace, labelSelector=selector)]
+    return objects, False
 
 
 async def _release_of_crd(api: KubernetesApi) -> str:
-    """The Helm release that installed our CRD, which outlives it. Empty if that is unknown."""
+    """Return the Helm release that installed our CRD, or "" if unknown. The CRD outlives its release."""
     try:
         crd = await api.get(DEFINITIONS, "", f"{CLUSTERS[1]}.{CLUSTERS[0].partition('/')[0]}")
     except (KubernetesDeniedError, KubernetesMissingError):
         return ""
-    notes = crd["metadata"].get("annotations") or {}
-    return f"{notes.get(_RELEASE_NAMESPACE, '')}/{notes[_RELEASE_NAME]}" if _RELEASE_NAME in notes else ""
+    annotations = crd["metadata"].get("annotations") or {}
+    return (
+        f"{annotations.get(_RELEASE_NAMESPACE, '')}/{annotations[_RELEASE_NAME]}"
+        if _RELEASE_NAME in annotations
+        else ""
+    )
 
 
 async def _with_permissions(
     api: KubernetesApi, deployment: SeenDeployment, namespaces: Sequence[str]
 ) -> SeenDeployment:
-    """Ask the API server whether the Deployment's account may create Jobs. A review stores nothing."""
+    """Return the Deployment with `permitted` set to where its ServiceAccount may create Jobs.
+
+    This creates SubjectAccessReviews, which are not persisted.
+    """
     permitted = {}
     for namespace in deployment.namespaces or ("",):
         if namespace and namespaces and namespace not in namespaces:
@@ -139,18 +155,20 @@ async def _with_permissions(
         # The administrator of a namespace may only create the local kind.
         kind = (_AUTHORIZATION, "localsubjectaccessreviews" if namespace else "subjectaccessreviews")
         with suppress(KubernetesDeniedError):
-            verdict = (await api.create(kind, namespace, {"spec": spec}))["status"]
-            if verdict["allowed"] or not verdict.get("evaluationError"):
-                permitted[namespace] = verdict["allowed"]
+            review = (await api.create(kind, namespace, {"spec": spec}))["status"]
+            if review["allowed"] or not review.get("evaluationError"):
+                permitted[namespace] = review["allowed"]
     return deployment._replace(permitted=permitted)
 
 
 def _deployment_of(body: Json) -> SeenDeployment:
-    metadata, pod, status = body["metadata"], body["spec"]["template"]["spec"], body.get("status") or {}
+    metadata = body["metadata"]
+    pod = body["spec"]["template"]["spec"]
+    status = body.get("status") or {}
     arguments = [argument for container in pod["containers"] for argument in container.get("args") or ()]
     # An option's value follows an equals sign, or is the next argument.
-    words = [word for argument in arguments for word in argument.split("=", 1)]
-    unavailable = (
+    tokens = [token for argument in arguments for token in argument.split("=", 1)]
+    unavailable_times = (
         datetime.fromisoformat(condition["lastTransitionTime"])
         for condition in status.get("conditions") or ()
         if (condition["type"], condition["status"]) == ("Available", "False")
@@ -160,24 +178,25 @@ def _deployment_of(body: Json) -> SeenDeployment:
         name=metadata["name"],
         release=(metadata.get("annotations") or {}).get(_RELEASE_NAME, ""),
         version=metadata["labels"].get("app.kubernetes.io/version", ""),
-        namespaces=tuple(value for option, value in pairwise(words) if option == "--namespace"),
+        namespaces=tuple(value for option, value in pairwise(tokens) if option == "--namespace"),
         account=pod.get("serviceAccountName") or "default",
         uses_lease="--no-lease" not in arguments,
         replicas=body["spec"].get("replicas", 1),
         ready_replicas=status.get("readyReplicas", 0),
-        unavailable_since=next(unavailable, None),
+        unavailable_since=next(unavailable_times, None),
         permitted={},
     )
 
 
 def _lease_of(body: Json) -> SeenLease:
-    metadata, spec = body["metadata"], body.get("spec") or {}
-    notes = metadata.get("annotations") or {}
+    metadata = body["metadata"]
+    spec = body.get("spec") or {}
+    annotations = metadata.get("annotations") or {}
     renewed = datetime.fromisoformat(spec.get("renewTime") or metadata["creationTimestamp"])
     return SeenLease(
         name=f"{metadata['namespace']}/{metadata['name']}",
-        namespaces=tuple(notes.get(MANAGED_NAMESPACES, "").split()),
+        namespaces=tuple(annotations.get(MANAGED_NAMESPACES, "").split()),
         renewed=renewed,
         duration=timedelta(seconds=spec.get("leaseDurationSeconds") or 0),
-        findings=tuple(decode_findings(notes.get(FINDINGS, ""))),
+        findings=tuple(decode_findings(annotations.get(FINDINGS, ""))),
     )

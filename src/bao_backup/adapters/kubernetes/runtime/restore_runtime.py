@@ -45,16 +45,16 @@ from bao_backup.ports import Clock
 
 
 class KubernetesRestores:
-    """Restores as the API server shows them, with the clusters of a `KubernetesRuntime`.
+    """Implements `RestoreRuntime` on top of a `KubernetesRuntime`.
 
     Args:
-        api: the API server.
-        clusters: has the cache of clusters, restores and Jobs.
-        clock: the time.
-        options: what all runs' Jobs have in common.
-        report: called with every event, with "namespace/name" of the restore.
-        changed: called with the uid of each restore that changed.
-        gone: called with the uid of each restore that was deleted.
+        api: the Kubernetes API client.
+        clusters: the cluster runtime, which owns the cache of clusters, restores and Jobs.
+        clock: the source of time.
+        options: the options shared by all Jobs.
+        report: called with the restore's "namespace/name" and each event.
+        on_change: called with the uid of each restore that changed.
+        on_delete: called with the uid of each restore that was deleted.
     """
 
     def __init__(
@@ -70,7 +70,8 @@ class KubernetesRestores:
     ) -> None:
         self._api = api
         self._clusters = clusters
-        self._cache, self._runs = clusters.cache, clusters.runs
+        self._cache = clusters.cache
+        self._runs = clusters.runs
         self._clock = clock
         self._options = options
         self._report = report
@@ -80,8 +81,9 @@ class KubernetesRestores:
         self._refused: dict[str, Run] = {}
         #: uids of restores whose transient start failure was reported
         self._reported_failures: set[str] = set()
-        #: Fields of the status that the installed CRD of each API version does not have, and their values.
+        #: API version -> the status fields that its installed CRD does not have
         self._lacking: defaultdict[str, frozenset[str]] = defaultdict(frozenset)
+        #: uid of a restore -> the status last passed to `save`, which has the values of those fields
         self._desired: dict[str, RestoreStatus] = {}
         #: Namespace and name of a cluster -> counts of its finished restores
         self.counted: defaultdict[Place, RestoreCounts] = defaultdict(RestoreCounts)
@@ -93,27 +95,29 @@ class KubernetesRestores:
         cached = self._cache.restore(uid)
         document, problems = self._read_document(cached)
         status = self._read_status(cached)
-        cluster, cluster_version = None, ""
-        read: tuple[OpenBaoCluster | None, tuple[Problem, ...]] = (None, ())
-        # Lock and Job have the restore's name: one that repeats another must not touch them.
-        repeats = self._cache.repeats_another(cached)
-        of = None if repeats else self._cache.named(cached.namespace, cached.cluster)
-        if of is not None:
-            cluster, cluster_version = await self._clusters.observe(of.uid)
+        cluster = None
+        cluster_version = ""
+        cluster_document: OpenBaoCluster | None = None
+        cluster_problems: tuple[Problem, ...] = ()
+        # The lock and the Job are named after the restore, so a duplicate must not touch them.
+        is_duplicate = self._cache.repeats_another(cached)
+        cached_cluster = None if is_duplicate else self._cache.named(cached.namespace, cached.cluster)
+        if cached_cluster is not None:
+            cluster, cluster_version = await self._clusters.observe(cached_cluster.uid)
             if document is not None:
-                read = of.read_for_restore(document)
+                cluster_document, cluster_problems = cached_cluster.read_for_restore(document)
         job = self._job(cached)
-        run, other = self._refused.get(uid), None
-        if job is None and not repeats and status.phase is RestorePhase.RUNNING:
-            # Read the Job before it counts as lost: the list of Jobs may be older than the restore's last
-            # event.
+        run = self._refused.get(uid)
+        conflicting_run = None
+        if job is None and not is_duplicate and status.phase is RestorePhase.RUNNING:
+            # Fetch the Job before treating it as lost: the cached Jobs may be older than the cached restore.
             await self._runs.find(cached.namespace, restore_run_name(cached.name))
             job = self._job(cached)
         if job is not None and not is_watched(job):
             await self._runs.refresh(job)
             job = self._job(cached)
         if job is not None and restore_uid(job) != uid:
-            other = namesake(job)
+            conflicting_run = namesake(job)
         elif job is not None and not is_forgotten(job):
             run = await self._runs.of(job, cluster_uid(job))
         observed = ObservedRestore(
@@ -126,13 +130,13 @@ class KubernetesRestores:
             status=status,
             created=cached.created,
             leaving=cached.leaving,
-            copied=cached.copied or repeats,
+            copied=cached.copied or is_duplicate,
             initialize_pruned=cached.initialize_pruned,
             cluster=cluster,
-            cluster_document=read[0],
-            cluster_problems=read[1],
+            cluster_document=cluster_document,
+            cluster_problems=cluster_problems,
             run=run,
-            namesake=other,
+            namesake=conflicting_run,
         )
         return observed, RestoreVersions(cached.version, cluster_version)
 
@@ -141,12 +145,12 @@ class KubernetesRestores:
         if cached is None or versions.restore != cached.version:
             return False
         self._desired[uid] = status
-        change = restore_patch(cached.raw_status(), status, self._lacking[cached.api_version])
-        if not change:
+        patch = restore_patch(cached.raw_status(), status, self._lacking[cached.api_version])
+        if not patch:
             return True
-        body = {"metadata": {"resourceVersion": cached.version}, "status": change}
+        body = {"metadata": {"resourceVersion": cached.version}, "status": patch}
         try:
-            answer = await self._api.patch(cached.kind, cached.namespace, cached.name, body, part="status")
+            response = await self._api.patch(cached.kind, cached.namespace, cached.name, body, part="status")
         except KubernetesMissingError:
             self._cache.drop_restore({"metadata": {"uid": uid}})
             return False
@@ -154,31 +158,33 @@ class KubernetesRestores:
             await self._refresh(cached)
             return False
         self.counted[cached.namespace, cached.cluster].see(cached.read_status().phase, status)
-        self._cache.store_restore(answer, by_us=True)
-        self._lacking[cached.api_version] |= restore_lacks(answer.get("status") or {}, status)
+        self._cache.store_restore(response, by_us=True)
+        self._lacking[cached.api_version] |= restore_lacks(response.get("status") or {}, status)
         return True
 
     async def save_lock(self, uid: str, versions: RestoreVersions, lock: OperationLock | None) -> bool:
         cached = self._cache.find_restore(uid)
-        of = self._cache.named(cached.namespace, cached.cluster) if cached is not None else None
-        return of is not None and await self._clusters.save_lock(of.uid, versions.cluster, lock)
+        cached_cluster = self._cache.named(cached.namespace, cached.cluster) if cached is not None else None
+        return cached_cluster is not None and await self._clusters.save_lock(
+            cached_cluster.uid, versions.cluster, lock
+        )
 
     async def start(self, uid: str, run: StartRestore) -> None:
         cached = self._cache.restore(uid)
         if self._job(cached) is not None or uid in self._refused:
             return
-        of = self._cache.named(cached.namespace, cached.cluster)
+        cached_cluster = self._cache.named(cached.namespace, cached.cluster)
         document, problems = cached.read_document()
-        if of is None:
+        if cached_cluster is None:
             raise InternalError(f"start {run.name}", f"the cluster {cached.cluster} does not exist")
         try:
             if document is None:
                 raise DocumentError(f"start {run.name}", problems)
-            cluster, wrong = of.read_for_restore(document)
+            cluster, cluster_problems = cached_cluster.read_for_restore(document)
             if cluster is None:
-                raise DocumentError(f"start {run.name}", wrong)
+                raise DocumentError(f"start {run.name}", cluster_problems)
             objects = restore_objects(document, cluster, run.name, self._options)
-            await self._runs.begin(of.uid, cached.namespace, objects)
+            await self._runs.begin(cached_cluster.uid, cached.namespace, objects)
         except (DocumentError, KubernetesDeniedError, KubernetesRefusedError) as error:
             self._refuse(uid, run, error)
         except KubernetesError as error:
@@ -220,21 +226,21 @@ class KubernetesRestores:
             self._report(name, RecordEvent(reason="EventNotWritten", message=error.message, warning=True))
 
     def _read_document(self, cached: CachedRestore) -> tuple[OpenBaoRestore | None, tuple[Problem, ...]]:
-        """The document, or its problems, including fields that the installer does not allow."""
+        """Return the document, or None and its problems, including allowlist violations."""
         document, problems = cached.read_document()
-        refused = restore_violations(document, self._options.allowlist) if document else ()
-        return (None, refused) if refused else (document, problems)
+        violations = restore_violations(document, self._options.allowlist) if document else ()
+        return (None, violations) if violations else (document, problems)
 
-    # --- the rest ------------------------------------------------------------------------------
+    # --- helpers -------------------------------------------------------------------------------
 
     def _job(self, cached: CachedRestore) -> Json | None:
-        """The Job with the name of the restore's run, of any manager."""
+        """Return the cached Job that has the name of the restore's run, whoever created it."""
         if self._cache.repeats_another(cached):
             return None
         return self._cache.jobs.named(cached.namespace, restore_run_name(cached.name))
 
     def _refuse(self, uid: str, run: StartRestore, error: BaoBackupError) -> None:
-        """Record that the API server refused the run. It counts as ended."""
+        """Record a run whose Job was rejected, so that it is observed as failed."""
         now = self._clock.now()
         result = failed(error, started=now, finished=now)
         self._refused[uid] = Run(name=run.name, state=RunState.FINISHED, result=result)
@@ -242,25 +248,26 @@ class KubernetesRestores:
 
     async def _report_start_failure(self, uid: str, error: KubernetesError) -> None:
         """Report a transient start failure once: the status does not show it."""
-        reported = uid in self._reported_failures or self._cache.find_restore(uid) is None
-        if not reported and not isinstance(error, KubernetesConflictError):
+        should_skip = uid in self._reported_failures or self._cache.find_restore(uid) is None
+        if not should_skip and not isinstance(error, KubernetesConflictError):
             self._reported_failures.add(uid)
             await self.record_event(
                 uid, RecordEvent(reason="RestoreStartFailed", message=error.message, warning=True)
             )
 
     def _read_status(self, cached: CachedRestore) -> RestoreStatus:
-        """The status, completed by the fields that the installed CRD does not have."""
-        status, desired = cached.read_status(), self._desired.get(cached.uid)
-        lacking = self._lacking[cached.api_version]
-        if desired is None or not lacking or desired.phase is not status.phase:
+        """Return the status, with the fields that the installed CRD prunes filled in from the last `save`."""
+        status = cached.read_status()
+        desired = self._desired.get(cached.uid)
+        unsupported = self._lacking[cached.api_version]
+        if desired is None or not unsupported or desired.phase is not status.phase:
             return status
-        fields = {name: getattr(desired, name) for name in desired.__struct_fields__}
-        names = dict(zip(desired.__struct_encode_fields__, desired.__struct_fields__, strict=True))
-        return replace(status, **{names[each]: fields[names[each]] for each in lacking})
+        attributes = dict(zip(desired.__struct_encode_fields__, desired.__struct_fields__, strict=True))
+        pruned = [attributes[json_name] for json_name in unsupported]
+        return replace(status, **{name: getattr(desired, name) for name in pruned})
 
     async def _refresh(self, cached: CachedRestore) -> None:
-        """Read an object that was changed meanwhile: its watch event may be late."""
+        """Re-read the restore into the cache after a conflict: its watch event may be late."""
         try:
             body = await self._api.get(cached.kind, cached.namespace, cached.name)
         except KubernetesMissingError:

@@ -1,4 +1,4 @@
-"""The limit on runs at once, where a status may be stored before the cache shows it."""
+"""The concurrency limit on Kubernetes, where a status may be persisted before the cache shows it."""
 
 from __future__ import annotations
 
@@ -12,23 +12,24 @@ from bao_backup.core.errors.kubernetes import KubernetesError, KubernetesUnreach
 from bao_backup.core.reconcile.backup.concurrency_limit import ConcurrencyLimit
 from bao_backup.ports import Clock
 
-#: A write that failed may still be stored within so many seconds: the API server's own timeout.
+#: A failed write may still be persisted within this time, which is the API server's own timeout.
 IN_DOUBT_SECONDS = 60.0
 
 
 class RunLimit(ConcurrencyLimit):
-    """Counts the cached `clusters` by their status, and also each attempt whose write may have succeeded."""
+    """Counts the active runs of the cached `clusters`, and each attempt whose write may have succeeded."""
 
     def __init__(self, most: int, clusters: Mapping[str, CachedCluster], clock: Clock) -> None:
         super().__init__(most)
         self._clusters = clusters
         self._clock = clock
         self._writing: set[str] = set()
-        #: cluster's uid -> the version that a failed write would replace, and until when it may
+        #: By cluster uid: the resourceVersion that a failed write was based on, and until when it is in
+        #: doubt.
         self._in_doubt: dict[str, tuple[str, float]] = {}
 
     def count_all(self) -> None:
-        """Count the runs under way. Waiting clusters keep their order."""
+        """Track all active runs in the cache, and queue the waiting clusters in the order of their slots."""
         waiting: list[tuple[datetime, str]] = []
         for cached in self._clusters.values():
             status = cached.read_status()
@@ -40,7 +41,7 @@ class RunLimit(ConcurrencyLimit):
             self.count_stored(uid)
 
     def count_stored(self, uid: str) -> None:
-        """Count the cluster as the cache shows it, unless a newer status may be stored."""
+        """Track the cluster by its cached status, unless a newer status may have been persisted."""
         cached = self._clusters.get(uid)
         if cached is None or uid in self._writing:
             return
@@ -55,9 +56,9 @@ class RunLimit(ConcurrencyLimit):
     async def writing(
         self, cached: CachedCluster, status: BackupStatus, refresh: Callable[[CachedCluster], Awaitable[None]]
     ) -> AsyncIterator[None]:
-        """Inside, this status is written. After a failure, a new attempt keeps its place while in doubt.
+        """Wrap a write of `status`. If it fails, a new attempt keeps its capacity while it is in doubt.
 
-        `refresh` reads the cluster again: a server error, too, may come after the status was stored.
+        `refresh` re-reads the cluster, because even a server error may come after the status was persisted.
         """
         uid = cached.uid
         self._writing.add(uid)
@@ -65,13 +66,14 @@ class RunLimit(ConcurrencyLimit):
             yield
         except KubernetesError as error:
             if error.transient and self._most and status.attempt is not None and status.attempt.under_way:
-                known = False
+                refreshed = False
                 if not isinstance(error, KubernetesUnreachableError):
                     with suppress(KubernetesError):  # report the first error
                         await refresh(cached)
-                        known = True
-                if not known:
-                    # Retries do not extend it: one cluster that cannot be written must not keep others out.
+                        refreshed = True
+                if not refreshed:
+                    # Retries do not extend the doubt, so that one unwritable cluster cannot starve the
+                    # others.
                     until = self._clock.monotonic() + IN_DOUBT_SECONDS
                     self._in_doubt.setdefault(uid, (cached.version, until))
             raise

@@ -62,16 +62,16 @@ from bao_backup.ports import Clock
 
 
 class KubernetesRuntime:
-    """Clusters as the API shows them, and Jobs for their runs.
+    """Implements `Runtime` with cached OpenBaoCluster objects, and a Job for each run.
 
     Args:
-        api: the API server.
-        clock: the time.
-        options: what all runs' Jobs have in common.
-        report: called with "namespace/name" of the cluster and each event.
-        changed: called with the uid of each cluster that changed.
-        gone: called with the uid of each cluster that was deleted.
-        most_runs: the limit on runs at once; 0: no limit.
+        api: the Kubernetes API client.
+        clock: the source of time.
+        options: the options shared by all Jobs.
+        report: called with the cluster's "namespace/name" and each event.
+        on_change: called with the uid of each cluster that changed.
+        on_delete: called with the uid of each cluster that was deleted.
+        max_runs: the limit on concurrent runs; 0 means no limit.
     """
 
     def __init__(
@@ -109,17 +109,17 @@ class KubernetesRuntime:
         self.counted: defaultdict[str, RunCounts] = defaultdict(RunCounts)
 
     async def begin(self, namespaces: Sequence[str]) -> dict[str, KubernetesError]:
-        """List everything, as `relist`; runs under way count, and waiting clusters keep their order."""
-        reading = asyncio.create_task(self._allowed.read_ahead(self.cache.clusters))
+        """Fill the cache and initialise the concurrency limit. Return the errors of `ObjectCache.relist`."""
+        preload = asyncio.create_task(self._allowed.read_ahead(self.cache.clusters))
         try:
-            refused = await self.cache.relist(self._api, namespaces)
+            errors = await self.cache.relist(self._api, namespaces)
         finally:
-            reading.cancel()
+            preload.cancel()
         self._limit.count_all()
-        return refused
+        return errors
 
     def start_waiting(self) -> None:
-        """Have the clusters reconciled whose turn has come within the limit on runs."""
+        """Requeue the waiting clusters that the concurrency limit now has capacity for."""
         for uid in self._limit.call_next(self._clock.monotonic()):
             self._changed(uid)
 
@@ -127,11 +127,11 @@ class KubernetesRuntime:
 
     async def observe(self, uid: str) -> tuple[Observed, str]:
         cached = self.cache.cluster(uid)
-        self._limit.count_stored(uid)  # a write may have succeeded without an answer
+        self._limit.count_stored(uid)  # a write may have succeeded without a response
         document, problems = self.read_document(cached)
         jobs = [job for job in self.cache.jobs.of(cached.namespace, cached.name) if not is_forgotten(job)]
         runs = [await self.runs.of(job, uid) for job in jobs if backs_up(job)]
-        refused = self._refused.get(uid, {}).values()
+        rejected = self._refused.get(uid, {}).values()
         observed = Observed(
             namespace=cached.namespace,
             name=cached.name,
@@ -143,11 +143,11 @@ class KubernetesRuntime:
             status=cached.read_status(),
             lock=cached.read_lock(),
             restores=self.cache.restores_of(cached),
-            runs=(*runs, *(run for run in refused if task_of_run(run.name) is None)),
+            runs=(*runs, *(run for run in rejected if task_of_run(run.name) is None)),
             restore_runs=tuple([await self.runs.of(job, uid) for job in jobs if restores(job)]),
             task_runs=(
                 *[await self.runs.of(job, uid) for job in jobs if is_task(job)],
-                *(run for run in refused if task_of_run(run.name) is not None),
+                *(run for run in rejected if task_of_run(run.name) is not None),
             ),
             trigger=cached.trigger,
             gate=self.gates.of_request(cached),
@@ -168,16 +168,17 @@ class KubernetesRuntime:
             return False
         try:
             async with self._limit.writing(cached, status, self.writes.refresh):
-                await self.writes.status(cached, status, lock, self.ready_of(cached, status)[0])
+                ready, _ = self.ready_of(cached, status)
+                await self.writes.status(cached, status, lock, ready)
         except KubernetesMissingError:
             self.writes.forget(uid)
             return False
         except KubernetesError as error:
             self._limit.count_stored(uid)
             if not isinstance(error, KubernetesConflictError):
-                first = uid not in self.refusals
+                is_first_failure = uid not in self.refusals
                 self.refusals.refused(uid, error)
-                if first and not error.transient:
+                if is_first_failure and not error.transient:
                     await self.record_event(
                         uid, RecordEvent(reason=error.reason, message=error.message, warning=True)
                     )
@@ -210,8 +211,8 @@ class KubernetesRuntime:
     async def start_task(self, uid: str, run: StartTask) -> None:
         cached = self.cache.cluster(uid)
         document, _ = cached.read_document()
-        taken = self.cache.jobs.get(cached.namespace, cached.name, run.name) is not None
-        if taken or document is None or run.name in self._refused.get(uid, {}):
+        job_exists = self.cache.jobs.get(cached.namespace, cached.name, run.name) is not None
+        if job_exists or document is None or run.name in self._refused.get(uid, {}):
             return
         try:
             objects = task_objects(document, run.name, self._options, run.earlier, run.target, run.source)
@@ -221,9 +222,9 @@ class KubernetesRuntime:
             self._end_refused(uid, run.name, failed(error, started=now, finished=now))
 
     async def delete_run(self, uid: str, run: DeleteRun) -> None:
-        refused = self._refused.get(uid, {}).pop(run.name, None)
-        if refused is not None and task_of_run(run.name) is None:
-            self._count(uid, refused)
+        rejected = self._refused.get(uid, {}).pop(run.name, None)
+        if rejected is not None and task_of_run(run.name) is None:
+            self._count(uid, rejected)
         cached = self.cache.cluster(uid)
         job = self.cache.jobs.get(cached.namespace, cached.name, run.name)
         if job is not None and cluster_uid(job) == uid and is_held(job):
@@ -231,13 +232,13 @@ class KubernetesRuntime:
             return
         if job is None or cluster_uid(job) != uid or not is_finished(job):
             return
-        ended = await self.runs.forget(job)
+        finished_run = await self.runs.forget(job)
         if backs_up(job):
-            self._count(uid, ended)
+            self._count(uid, finished_run)
             await self._trim_history(cached)
 
     async def save_lock(self, uid: str, version: str, lock: OperationLock | None) -> bool:
-        """Write the lock alone, as `RestoreRuntime.save_lock`; the cluster is reconciled after it."""
+        """Write only the lock, for `RestoreRuntime.save_lock`, and then requeue the cluster."""
         cached = self.cache.clusters.get(uid)
         if cached is None or version != cached.version:
             return False
@@ -257,10 +258,10 @@ class KubernetesRuntime:
         if cached.trigger != request.value:
             return
         try:
-            if (refusal := await self.writes.clear_trigger(cached)) is not None:
-                await self.record_event(uid, trigger_stays(cached, refusal.why))
+            if (error := await self.writes.clear_trigger(cached)) is not None:
+                await self.record_event(uid, trigger_stays(cached, error.why))
         except KubernetesConflictError:
-            await self.writes.refresh(cached)  # the next round finds out whether the cluster still exists
+            await self.writes.refresh(cached)  # the next reconcile decides from the fresh state
 
     async def record_event(self, uid: str, event: RecordEvent) -> None:
         cached = self.cache.cluster(uid)
@@ -276,23 +277,24 @@ class KubernetesRuntime:
             )
 
     def read_document(self, cached: CachedCluster) -> tuple[OpenBaoCluster | None, tuple[Problem, ...]]:
-        """The document, or its problems, including fields that the installer does not allow."""
+        """Return the document, or None and its problems, including allowlist violations."""
         return self._allowed.read(cached)
 
     def ready_of(
         self, cached: CachedCluster, status: BackupStatus
     ) -> tuple[Condition | None, datetime | None]:
-        """The condition `Ready` for this status, and when it changes by time alone."""
-        (document, problems), now = self.read_document(cached), self._clock.now()
-        result = assess(document, status, now, problems=problems)
-        place = f"{cached.namespace}/{cached.name}"
-        findings = [with_commands(finding, place, self._complete) for finding in result.findings]
-        return ready_condition(findings, status, now), result.changes_at
+        """Return the `Ready` condition for this status, and when the passing of time will change it."""
+        document, problems = self.read_document(cached)
+        now = self._clock.now()
+        assessment = assess(document, status, now, problems=problems)
+        cluster_name = f"{cached.namespace}/{cached.name}"
+        findings = [with_commands(finding, cluster_name, self._complete) for finding in assessment.findings]
+        return ready_condition(findings, status, now), assessment.changes_at
 
     # --- runs ----------------------------------------------------------------------------------
 
     def _refuse(self, uid: str, run: StartRun, error: BaoBackupError) -> None:
-        """Record that the API server refused the run. It counts as ended."""
+        """Record a backup whose Job was rejected, so that it is observed as failed."""
         now = self._clock.now()
         result = failed(error, started=now, finished=now, key=run.key, slot=run.slot, trigger=run.trigger)
         self._end_refused(uid, run.name, result)
@@ -302,14 +304,15 @@ class KubernetesRuntime:
         self._changed(uid)
 
     async def _trim_history(self, cached: CachedCluster) -> None:
+        """Expire the recorded backup Jobs beyond `historyLimit`, keeping the newest."""
         document, _ = cached.read_document()
         if document is None or document.spec.backup is None:
-            return  # the history limit is unknown: the Jobs' time to live removes them
-        keep = document.spec.backup.history_limit
+            return  # the history limit is unknown: the Jobs' TTL removes them
+        limit = document.spec.backup.history_limit
         jobs = self.cache.jobs.of(cached.namespace, cached.name)
-        over = [job for job in jobs if is_forgotten(job) and backs_up(job)]
-        over.sort(key=finished_at, reverse=True)
-        for job in over[keep:]:
+        history = [job for job in jobs if is_forgotten(job) and backs_up(job)]
+        history.sort(key=finished_at, reverse=True)
+        for job in history[limit:]:
             if job["spec"]["ttlSecondsAfterFinished"] != 0:
                 await self.runs.expire(job, 0)
 

@@ -1,4 +1,7 @@
-"""Checks runs without events: pods that cannot start, lost nodes, lost events, gates that have ended."""
+"""Polls unfinished Jobs for problems that no watch event reveals.
+
+These are pods that cannot start, lost nodes, lost watch events, and gates that have ended.
+"""
 
 from __future__ import annotations
 
@@ -20,62 +23,63 @@ from bao_backup.core.errors.kubernetes import KubernetesConflictError, Kubernete
 from bao_backup.core.reconcile.backup.observed import Blocked
 from bao_backup.ports import Clock
 
-#: How often to check a run that may be stuck, and any run under way, in seconds.
+#: How often to inspect the pods of a Job that may be stuck, and to re-read any unfinished Job.
 CHECK_EVERY = 15.0
 REFRESH_EVERY = 300.0
 
 
 class RunWatch:
-    """Sends no request while no run is under way.
+    """Detects stuck Jobs, and terminates hopeless ones. Sends no request while no Job is unfinished.
 
     Args:
-        api: the API server.
-        runtime: whose runs these are.
-        clock: the time.
+        api: the Kubernetes API client.
+        runtime: the runtime that owns the Jobs.
+        clock: the source of time.
     """
 
     def __init__(self, api: KubernetesApi, runtime: KubernetesRuntime, clock: Clock) -> None:
         self._api = api
         self._runtime = runtime
         self._clock = clock
-        #: Job's uid -> when its pods were last observed, when it was last read
+        #: By Job uid: when its pods were last inspected, and when the Job was last re-read.
         self._checked: dict[str, float] = {}
         self._read: dict[str, float] = {}
 
     async def check_runs(self) -> None:
-        """Check each run that is due once. Raises a KubernetesError; the next call checks again."""
-        under_way = [
+        """Check each unfinished Job that is due. Raises the first error; the next call retries."""
+        unfinished = [
             job for job in self._runtime.cache.jobs.all() if cluster_uid(job) and not is_finished(job)
         ]
-        uids = {job["metadata"]["uid"] for job in under_way}
-        self._checked = {uid: at for uid, at in self._checked.items() if uid in uids}
-        self._read = {uid: at for uid, at in self._read.items() if uid in uids}
+        uids = {job["metadata"]["uid"] for job in unfinished}
+        self._checked = {uid: time for uid, time in self._checked.items() if uid in uids}
+        self._read = {uid: time for uid, time in self._read.items() if uid in uids}
         runs = self._runtime.runs
         runs.pending = {uid: cause for uid, cause in runs.pending.items() if uid in uids}
-        failure: BaoBackupError | None = None
-        for job in under_way:
+        first_error: BaoBackupError | None = None
+        for job in unfinished:
             try:
                 await self._check_run(job, self._clock.monotonic())
             except BaoBackupError as error:
-                failure = failure or error  # check the other runs, too
-        if failure is not None:
-            raise failure
+                first_error = first_error or error  # check the other runs, too
+        if first_error is not None:
+            raise first_error
 
     async def _check_run(self, job: Json, now: float) -> None:
+        """Terminate the Job if its gate has ended. Otherwise re-read it or inspect its pods, when due."""
         uid = job["metadata"]["uid"]
-        checked = self._checked.get(uid, -CHECK_EVERY)
+        checked_at = self._checked.get(uid, -CHECK_EVERY)
         if await self._is_abandoned(job):
-            why = RunExplanation(
+            explanation = RunExplanation(
                 reason="GateEnded",
                 summary=(
                     f"cannot finish {job['metadata']['name']}: the upgrade gate that requested it has exited"
                 ),
             )
-            await self._end(job, why.reason, why.message)
+            await self._end(job, explanation.reason, explanation.message)
         elif now - self._read.setdefault(uid, now) >= REFRESH_EVERY:
             self._read[uid] = now
             await self._runtime.runs.refresh(job)
-        elif now - checked >= CHECK_EVERY and self._may_be_stuck(job):
+        elif now - checked_at >= CHECK_EVERY and self._may_be_stuck(job):
             self._checked[uid] = now
             await self._check_pods(job)
 
@@ -84,32 +88,34 @@ class RunWatch:
         return awaits_pod(job, now) or needs_pods(job, now)
 
     async def _is_abandoned(self, job: Json) -> bool:
-        """Whether the run's gate has ended. The cluster is read again first: heartbeats may be late."""
-        runtime, metadata = self._runtime, job["metadata"]
+        """Return whether the run's gate has ended. Confirms with a fresh read, as heartbeats may be late."""
+        runtime = self._runtime
+        metadata = job["metadata"]
 
-        def abandoned() -> bool:
+        def gate_has_ended() -> bool:
             cached = runtime.cache.clusters.get(cluster_uid(job))
             return cached is not None and runtime.gates.abandoned_run(cached) == metadata["name"]
 
-        if ENDED_BECAUSE in metadata["annotations"] or not abandoned():
+        if ENDED_BECAUSE in metadata["annotations"] or not gate_has_ended():
             return False
         await runtime.writes.refresh(runtime.cache.cluster(cluster_uid(job)))
-        return abandoned()
+        return gate_has_ended()
 
     async def _check_pods(self, job: Json) -> None:
         pods, events = await self._runtime.runs.read_pods_and_events(job)
         self._note_pending(job, why_pending(job, pods, events))
         if not needs_pods(job, self._clock.now()):
-            return  # too early to give it up
-        verdict = could_not_start(job, pods, events, self._clock.now())
-        if verdict is not None:
-            await self._end(job, *verdict)
+            return  # too early to terminate it
+        failure = could_not_start(job, pods, events, self._clock.now())
+        if failure is not None:
+            await self._end(job, *failure)
         elif hung(job, pods, self._clock.now()):
             self._runtime.cache.notify_about_job(job)
 
     def _note_pending(self, job: Json, cause: Blocked | None) -> None:
-        """Have the status say why the Job's pod does not start, or stop saying so."""
-        pending, uid = self._runtime.runs.pending, job["metadata"]["uid"]
+        """Set or clear the reason why the Job's pod does not start, and requeue its owners on a change."""
+        pending = self._runtime.runs.pending
+        uid = job["metadata"]["uid"]
         if pending.get(uid) == cause:
             return
         if cause is None:
@@ -119,12 +125,12 @@ class RunWatch:
         self._runtime.cache.notify_about_job(job)
 
     async def _end(self, job: Json, reason: str, message: str) -> None:
-        """Have Kubernetes end the Job, with the reason in an annotation, unless it changed since it was read.
+        """Terminate the Job by shortening its deadline, and record the reason in an annotation.
 
-        If its pod has started, or another Job has its name, the next check decides.
+        If the Job changed since it was read (its pod started, or it was replaced), the next check decides.
         """
         metadata = job["metadata"]
-        change = {
+        patch = {
             "metadata": {
                 "resourceVersion": metadata["resourceVersion"],
                 "annotations": {ENDED_BECAUSE: ended_because(reason, message)},
@@ -132,7 +138,7 @@ class RunWatch:
             "spec": {"activeDeadlineSeconds": 1},
         }
         try:
-            body = await self._api.patch(JOBS, metadata["namespace"], metadata["name"], change)
+            body = await self._api.patch(JOBS, metadata["namespace"], metadata["name"], patch)
         except KubernetesMissingError:
             self._runtime.cache.drop_job(job)
         except KubernetesConflictError:

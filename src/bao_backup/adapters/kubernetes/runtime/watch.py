@@ -1,4 +1,4 @@
-"""Keeps the cache up to date: each watch goes on from the version at which its kind was listed."""
+"""Keeps the cache up to date: each watch starts from the resourceVersion of its scope's list."""
 
 from __future__ import annotations
 
@@ -20,27 +20,28 @@ from bao_backup.core.errors.kubernetes import (
     KubernetesRefusedError,
 )
 
-#: Seconds before a watch is opened again, by how often it has just failed in the same way.
+#: The delays before reopening a watch, by the number of consecutive failures with the same reason.
 PAUSES = (0.1, 0.5, 1.0, 2.0, 4.0)
-#: A failure that outlasts these pauses is reported once in so many seconds.
+#: A failure that outlasts the backoff steps is reported at most once per interval.
 REPORT_EVERY = 60.0
-#: After so many failures, about once a minute, a list shows what the watch has missed.
+#: Relist after this many failures (about once a minute), to catch what the watch has missed.
 LIST_EVERY = 15
 
 
 def selector_of(scope: Scope) -> str:
-    """The label selector of its lists and watches."""
+    """Return the label selector for the scope's lists and watches."""
     return SELECTOR if scope[0] == JOBS else ""
 
 
 class Watches:
-    """The watches of clusters, restores and Jobs. None waits for another.
+    """Runs the watches of clusters, restores and Jobs, each independently of the others.
 
     Args:
-        api: the API server.
-        cache: gets the events.
-        list_all: called when a CRD is gone, or permissions change. List everything then, and call `follow`.
-        report: called with a failure that lasts.
+        api: the Kubernetes API client.
+        cache: receives the events.
+        request_relist: called when a CRD is removed or permissions change. The caller should then relist
+            everything, and call `sync_scopes`.
+        report: called with each persistent failure.
     """
 
     def __init__(
@@ -62,29 +63,34 @@ class Watches:
         self._quiet_until: dict[str, float] = {}
 
     def follow(self, tasks: asyncio.TaskGroup) -> None:
-        """Watch what the cache has listed last, and nothing else. Open watches stay open."""
-        self._tasks, listed = tasks, self._cache.listed_at
-        for scope in self._open.keys() - listed.keys():
+        """Watch exactly the scopes of the cache's last relist. Watches that are still needed stay open."""
+        self._tasks = tasks
+        versions = self._cache.listed_at
+        for scope in self._open.keys() - versions.keys():
             self._open.pop(scope).cancel()
-        for scope in listed.keys() - self._open.keys():
-            self._open[scope] = tasks.create_task(self._watch(scope, listed[scope]))
+        for scope in versions.keys() - self._open.keys():
+            self._open[scope] = tasks.create_task(self._watch(scope, versions[scope]))
         if self._asking is not None:
             self._asking.cancel()
         self._asking = tasks.create_task(self._wait_for_permission(self._cache.denied))
 
     def take_delivered(self) -> dict[Scope, str]:
-        """The version of the last event or bookmark of each watch that had one since the last call."""
-        delivered, self._delivered = self._delivered, {}
+        """Return the latest resourceVersion of each watch with an event or bookmark since the last call."""
+        delivered = self._delivered
+        self._delivered = {}
         return delivered
 
     def list_again(self, scope: Scope) -> None:
-        """Give up this watch, list its objects, and watch them on a new connection."""
+        """Cancel the scope's watch, relist its objects, and watch them on a new connection."""
         if scope in self._open and self._tasks is not None:
             self._open[scope].cancel()
             self._open[scope] = self._tasks.create_task(self._watch(scope, ""))
 
     async def _wait_for_permission(self, denied: Sequence[Scope]) -> None:
-        """Ask for one object of each in turn: that costs less than to list everything."""
+        """Poll the denied scopes in turn, and request a relist as soon as one is readable.
+
+        Each poll lists a single object, which is cheaper than a full relist.
+        """
         for scope in cycle(denied):
             await asyncio.sleep(PAUSES[-1] / len(denied))
             with suppress(KubernetesError):  # the last list has reported it
@@ -93,18 +99,23 @@ class Watches:
                 return
 
     async def _watch(self, scope: Scope, version: str) -> None:
-        """Without a version, it lists first."""
+        """Watch the scope from `version` until cancelled, reconnecting as needed.
+
+        List first if it is empty.
+        """
         kind, namespace = scope
         selector = selector_of(scope)
         failures = Counter[str]()
         while True:
             try:
                 version = version or await self._list(scope, selector)
-                async for change, body in self._api.watch(kind, namespace, version, labelSelector=selector):
+                async for event_type, body in self._api.watch(
+                    kind, namespace, version, labelSelector=selector
+                ):
                     version = self._delivered[scope] = body["metadata"]["resourceVersion"]
                     failures.clear()
-                    if change != "BOOKMARK":
-                        self._cache.see(kind, body, gone=change == "DELETED")
+                    if event_type != "BOOKMARK":
+                        self._cache.see(kind, body, gone=event_type == "DELETED")
             except KubernetesError as error:
                 failures[error.reason] += 1
                 if await self._needs_list(error, failures[error.reason]):
@@ -116,27 +127,32 @@ class Watches:
                 await asyncio.sleep(PAUSES[0])
 
     async def _list(self, scope: Scope, selector: str) -> str:
-        """List it into the cache, and drop what was deleted. Returns the list's version."""
-        kind, unseen = scope[0], self._cache.objects_in(scope)
+        """List the scope into the cache, and evict deleted objects. Return the list's resourceVersion."""
+        kind, _ = scope
+        unseen = self._cache.objects_in(scope)
 
-        def see(body: Json) -> None:
+        def on_object(body: Json) -> None:
             unseen.pop(body["metadata"]["uid"], None)
             self._cache.see(kind, body)
 
-        version = await list_scope(self._api, scope, selector, see)
+        version = await list_scope(self._api, scope, selector, on_object)
         for body in unseen.values():
             self._cache.see(kind, body, gone=True)
         return version
 
     async def _needs_list(self, error: KubernetesError, count: int) -> bool:
-        """Pause after the failure with this number. Returns whether to list before the next watch."""
-        lasts, due, now = count > len(PAUSES), count % LIST_EVERY == 0, asyncio.get_running_loop().time()
-        if lasts and now >= self._quiet_until.get(error.reason, now):
+        """Back off after a failure, and report it if it persists. Return whether to relist the scope."""
+        is_persistent = count > len(PAUSES)
+        relist_due = count % LIST_EVERY == 0
+        now = asyncio.get_running_loop().time()
+        if is_persistent and now >= self._quiet_until.get(error.reason, now):
             self._quiet_until[error.reason] = now + REPORT_EVERY
             self._report(error)
-        missing = isinstance(error, KubernetesMissingError)
+        is_missing = isinstance(error, KubernetesMissingError)
         # Not at the first denial: an API server that has just started does not know all permissions yet.
-        if (missing and count == 1) or (due and (missing or isinstance(error, KubernetesDeniedError))):
+        if (is_missing and count == 1) or (
+            relist_due and (is_missing or isinstance(error, KubernetesDeniedError))
+        ):
             self._list_all()
         await asyncio.sleep(PAUSES[min(count, len(PAUSES)) - 1])
-        return due or missing or (isinstance(error, KubernetesRefusedError) and not lasts)
+        return relist_due or is_missing or (isinstance(error, KubernetesRefusedError) and not is_persistent)

@@ -1,4 +1,4 @@
-"""Remembers the writes of a status that failed. The status cannot tell of them."""
+"""Tracks failed status writes in memory, since they cannot be reported in the status itself."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ PATIENCE = timedelta(seconds=30)
 
 
 def lasts(error: KubernetesError, since: datetime, now: datetime) -> bool:
-    """Whether people must hear of this error. An API server that has just started denies requests, too."""
+    """Return whether the error is permanent, or has outlasted `GRACE_PERIOD`, so users should be notified.
+
+    Denials also get the grace period, because an API server that has just started denies requests.
+    """
     return now - since >= PATIENCE or not (error.transient or isinstance(error, KubernetesDeniedError))
 
 
@@ -36,30 +39,33 @@ class Refusals:
         return uid in self._open
 
     def refused(self, uid: str, error: KubernetesError) -> None:
-        """Note that a write failed."""
-        before = self._open.get(uid)
-        self._open[uid] = _Refusal(before.since if before else self._clock.now(), error)
+        """Record a failed write, keeping the time of the cluster's first failure."""
+        previous = self._open.get(uid)
+        self._open[uid] = _Refusal(previous.since if previous else self._clock.now(), error)
 
     def written(self, uid: str) -> None:
-        """Note that a write succeeded."""
+        """Record a successful write, which clears the cluster's failure."""
         self._written = self._clock.now()
         self.forget(uid)
 
     def forget(self, uid: str) -> None:
-        """Note that the cluster has nothing to write any more."""
+        """Clear the failure of a cluster that has nothing left to write."""
         self._open.pop(uid, None)
 
     def findings(self) -> tuple[Finding, ...]:
-        """One finding for all of them, with the oldest refusal."""
-        oldest = min(self._lasting(), key=lambda each: each.since, default=None)
+        """Return a single finding for the oldest persistent failure, or none."""
+        oldest = min(self._lasting(), key=lambda failure: failure.since, default=None)
         return (writes_refused(*oldest),) if oldest else ()
 
     @property
     def total(self) -> bool:
-        """Whether no write succeeded since the last refusal began. One namespace's policy is not total."""
-        newest = max((each.since for each in self._lasting()), default=None)
+        """Whether no write has succeeded since the newest persistent failure began.
+
+        This distinguishes a general failure from a policy that affects only one namespace.
+        """
+        newest = max((failure.since for failure in self._lasting()), default=None)
         return newest is not None and (self._written is None or self._written <= newest)
 
     def _lasting(self) -> list[_Refusal]:
         now = self._clock.now()
-        return [each for each in list(self._open.values()) if lasts(each.error, each.since, now)]
+        return [failure for failure in list(self._open.values()) if lasts(failure.error, failure.since, now)]
