@@ -1,6 +1,7 @@
-"""The place in a running server that single items of a backup are restored into.
+"""The ports through which `secrets restore` writes to a running server.
 
-A setting of a mount that is on only while a restore writes.
+A `Destination` receives items. A `TemporarySetting` is a mount setting that is enabled only while they are
+written.
 """
 
 from __future__ import annotations
@@ -13,64 +14,68 @@ from bao_backup.core.secrets.plan import Found, Right
 
 
 class Destination(Protocol):
-    """One folder of secrets, policies or roles in a running server. Nothing here deletes.
+    """One folder of secrets, policies or roles in a running server. No method deletes anything.
 
-    Several threads call it at once. Each call waits for rate limits. If the server cannot be asked, it
-    raises SecretNotWrittenError; if a right to read is missing, the error names it.
+    It is called from several threads concurrently. Each call waits out rate limits. If the server cannot be
+    queried, it raises SecretNotWrittenError. If a read capability is missing, the error names it.
     """
 
     def path(self, name: str) -> str:
-        """The path of an item for people, with namespace and engine."""
+        """Return an item's path for display, including namespace and engine."""
         ...
 
     def names(self) -> Iterator[str]:
-        """The names of all items in the folder and below it, in any order."""
+        """Yield the names of all items in the folder, recursively, in any order."""
         ...
 
     def look(self, item: Item) -> Found:
-        """Compare the server's item of that name with this one. Two equal answers mean no change."""
+        """Compare `item` with the server's item of that name.
+
+        Two equal results mean that it did not change.
+        """
         ...
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """What `write` needs. Asks nothing."""
+        """Return the capabilities that `write` needs. Sends no request."""
         ...
 
     def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
-        """Those of these rights that the token does not have. Writes nothing."""
+        """Return the `capabilities` that the token does not have. Writes nothing."""
         ...
 
     def write(self, item: Item, found: Found) -> str:
-        """Write the item, with check-and-set where the server has it. Returns why it was refused, or "".
+        """Write the item, with check-and-set if supported. Return why it was rejected, or "".
 
-        After any interruption, `look` must show what is left to do. Raises SecretWriteUnknownError if it is
-        not known whether the server took it.
+        After any interruption, `compare` must show what is left to do. Raises SecretWriteUnknownError if it
+        is unknown whether the server applied the write.
         """
         ...
 
     def read_back(self, item: Item, seen: Found) -> str:
-        """After a write that was not refused: how the server's item still differs from this one, or ""."""
+        """Read an item back after an accepted write, and return how it still differs, or ""."""
         ...
 
 
 class TemporarySetting(Protocol):
-    """It is turned on before the writes that it covers, and put back after them. One thread calls it.
+    """A setting that is enabled before the writes that need it, and reverted after them.
 
-    If the server cannot be asked, each method but `describe_left` raises as those of a `Destination` do.
+    It is used from one thread. If the server cannot be queried, every method except `leftover_warning` raises
+    like those of a `Destination`.
     """
 
-    #: It is turned on no earlier than before the writes of this stage.
+    #: The earliest stage before whose writes it is enabled.
     first_stage: int
-    #: Whether it keeps clients out. Then it stays on until a restore has finished the writes that it covers.
+    #: Whether it locks clients out. If so, it stays enabled until a restore has finished the covered writes.
     protects: bool
 
     @property
     def covers(self) -> str:
-        """The beginning of the paths whose writes need it."""
+        """The prefix of the paths whose writes need this setting."""
         ...
 
     @property
     def is_mounted(self) -> bool:
-        """Whether its mount exists by now."""
+        """Whether its mount exists yet."""
         ...
 
     def plan(self, writes: int) -> Iterator[str]:
@@ -78,17 +83,17 @@ class TemporarySetting(Protocol):
         ...
 
     def prepare(self) -> None:
-        """Do what can be done before the first write of the restore."""
+        """Do any preparation that is possible before the first write of the restore."""
         ...
 
     def apply(self) -> str:
-        """Turn it on, if that was planned. Returns a warning if the server refuses."""
+        """Enable the setting if that was planned. Return a warning if the server rejects it."""
         ...
 
     def revert(self) -> str:
-        """Put it back if this restore or an interrupted one turned it on. Returns why that failed, or ""."""
+        """Revert the setting if this or an interrupted restore enabled it. Return why that failed, or ""."""
         ...
 
     def describe_left(self, why: str) -> str:
-        """The warning that it is still on, with the cure. Empty if it is not."""
+        """Return a warning, with the remedy, if the setting is still enabled. Otherwise return ""."""
         ...

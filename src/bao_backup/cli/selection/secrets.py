@@ -16,7 +16,7 @@ from bao_backup.terminal.output import print_message
 
 
 def _namespace_path(context: click.Context, _parameter: click.Parameter, given: str) -> str:
-    """The namespace's path in the form of a snapshot: with a slash at its end; empty for the root."""
+    """Normalize --namespace to the form in a snapshot: with a trailing slash, or empty for the root."""
     path = given.strip("/")
     if path in ("", "root", "-"):
         return ""
@@ -43,7 +43,7 @@ def find_engine(
 ) -> tuple[Mount, str]:
     """Find the engine of a path, and the secret's name in it.
 
-    Raises SecretNotInBackupError, and unless `raw` as `check_named`.
+    Raises SecretNotInBackupError, and, unless `raw` is set, the errors of `require_named_items`.
     """
     mount, name = locate(opened.source, opened.unsealed.keyrings, namespace, path, warner(opened))
     if not raw:
@@ -52,7 +52,7 @@ def find_engine(
 
 
 def warner(opened: OpenSnapshot) -> Callable[[str], None]:
-    """Prints a message beside the progress line, even with --quiet."""
+    """Return a function that prints a message without garbling the progress line, even with --quiet."""
 
     def warn(message: str) -> None:
         with opened.reporter.aside():
@@ -62,7 +62,7 @@ def warner(opened: OpenSnapshot) -> Callable[[str], None]:
 
 
 def report_gaps(found: Sequence[tuple[OpenSnapshot, Gaps]]) -> None:
-    """Warn of what was left out of each backup. Raises the errors of `confirm_damage` for damaged records."""
+    """Warn about the gaps in each backup. Raises the errors of `confirm_damage` for damaged records."""
     for opened, gaps in found:
         for warning in gaps.warnings:
             warner(opened)(f"warning: {opened.source.name}: {warning}")

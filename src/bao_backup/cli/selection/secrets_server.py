@@ -1,8 +1,8 @@
 """Selects the server that `secrets restore` writes to, and the login.
 
-A document names the server, as for `restore`. Its login is usually the backup's, which cannot write, so the
-shell's token is preferred, but only if the shell is set up for that cluster: it must reach no other server.
-Nor does the document's login reach a server that the document does not name.
+A document specifies the server, as for `restore`. Its login is usually meant for backups and cannot write, so
+the shell's token is preferred, but only if the shell is configured for that cluster. The shell's token must
+never be sent to another server, and the document's login never to a server outside the document.
 """
 
 from __future__ import annotations
@@ -37,17 +37,20 @@ _SHELL_IGNORED = "warning: using the document's server, not BAO_ADDR; for anothe
 
 
 def select_secret_server(source: ClusterSelection, options: ServerOptions, namespace: str) -> ServerAccess:
-    """The document's server, or without a document that of the options or the shell.
+    """Return the server and login to use: from the document, or else from the options or the shell.
 
-    Raises ConfigurationError without a server or a login, and for the namespace of another cluster's shell.
+    Raises ConfigurationError if there is no server or no login, or if the namespace comes from a shell that
+    is configured for another cluster.
     """
     if source.config is None or is_without_document(source):
         return _of_shell(options)
-    shell = _addresses_of_shell()
+    shell_addresses = _addresses_of_shell()
     # A shell without an address is set up for whichever server --to names.
-    is_shell_for_option = bool(options.addresses) and (not shell or _overlap(shell, options.addresses))
+    shell_matches_option = bool(options.addresses) and (
+        not shell_addresses or _overlap(shell_addresses, options.addresses)
+    )
     if options.addresses and not _is_in_document(source, source.config, options):
-        if not is_shell_for_option:
+        if not shell_matches_option:
             _require_token_file(options)
             _refuse_namespace_of_shell(namespace)
         return _of_shell(options)  # the document says nothing about this server
@@ -59,9 +62,9 @@ def select_secret_server(source: ClusterSelection, options: ServerOptions, names
         token_file=options.token_file,
     )
     access = server_of_document(source, source.config, choice)
-    if not (is_shell_for_option or _overlap(shell, access.connection.addresses)):
+    if not (shell_matches_option or _overlap(shell_addresses, access.connection.addresses)):
         _refuse_namespace_of_shell(namespace)
-        if shell and not options.addresses:
+        if shell_addresses and not options.addresses:
             print_message(_SHELL_IGNORED)
     elif options.token_file is None:
         with suppress(ConfigurationError):  # the shell has no token
@@ -76,15 +79,15 @@ def _of_shell(options: ServerOptions) -> ServerAccess:
 
 
 def _is_in_document(source: ClusterSelection, config: Path, options: ServerOptions) -> bool:
-    """Whether --to names a server of the document. A document for Kubernetes may name none."""
+    """Return whether --to names a server of the document. A document for Kubernetes may name none."""
     with suppress(BaoBackupError):
-        written = server_of_document(source, config, RestoreChoice(token_file=options.token_file))
-        return _overlap(options.addresses, written.connection.addresses)
+        access = server_of_document(source, config, RestoreChoice(token_file=options.token_file))
+        return _overlap(options.addresses, access.connection.addresses)
     return False
 
 
 def _addresses_of_shell() -> tuple[str, ...]:
-    """The address in BAO_ADDR or VAULT_ADDR, if one is set."""
+    """Return the address in BAO_ADDR or VAULT_ADDR, if one is set."""
     if not any(os.environ.get(name) for name in ("BAO_ADDR", "VAULT_ADDR")):
         return ()
     return tuple(select_connection(ServerOptions(), os.environ).addresses)
@@ -98,12 +101,12 @@ def _require_token_file(options: ServerOptions) -> None:
 
 
 def _overlap(some: Iterable[str], others: Iterable[str]) -> bool:
-    places = {parse_address(address).place for address in others}
-    return any(parse_address(address).place in places for address in some)
+    servers = {parse_address(address).place for address in others}
+    return any(parse_address(address).place in servers for address in some)
 
 
 def _refuse_namespace_of_shell(namespace: str) -> None:
-    given_as = click.get_current_context().get_parameter_source("namespace")
-    if namespace and given_as is ParameterSource.ENVIRONMENT:
+    source = click.get_current_context().get_parameter_source("namespace")
+    if namespace and source is ParameterSource.ENVIRONMENT:
         why = f"your shell selects the namespace {namespace}, but BAO_ADDR is not a server of the document"
         raise ConfigurationError("choose the namespace", why, hint="give --namespace PATH, or / for the root")

@@ -1,4 +1,4 @@
-"""Decides what `secrets restore` writes: single items of a backup, against what a running server has.
+"""Parses the items in a backup, compares them, and decides what `secrets restore` writes.
 
-Nothing here reads a backup or calls a server, and nothing prints a value. Start with `plan`.
+Nothing here reads a store or calls a server, and nothing prints a value. Start with `item` and `plan`.
 """

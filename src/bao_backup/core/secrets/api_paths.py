@@ -1,4 +1,4 @@
-"""The API's paths of keys, CAs, connections and roles, told from their records without a server."""
+"""Derives the API paths of keys, CAs, connections and roles from their storage records, offline."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from bao_backup.core.barrier.mounts import Mount
 from bao_backup.core.secrets.kv import read_data
 from bao_backup.core.secrets.roles import CERT, ROLE_FOLDERS, is_auth, kind_of
 
-#: Issuers are stored by their ids, and have their names in their records.
+#: Issuers are stored by ID. The name is inside the record.
 _ISSUERS = "config/issuer/"
-#: The type of an engine -> a storage folder or path -> the same in the API.
+#: Engine type -> storage folder or path -> its equivalent in the API.
 _ENGINES: Mapping[str, Mapping[str, str]] = {
     "transit": {"policy/": "keys/"},
     "ssh": {"config/ca_public_key": "config/ca", _ISSUERS: "issuer/", "roles/": "roles/"},
@@ -23,29 +23,32 @@ _METHODS: Mapping[str, Mapping[str, str]] = {
 
 
 def named_records(mount: Mount) -> Mapping[str, str]:
-    """The storage folders and paths of a mount's items -> those of the API. Empty for other types."""
+    """Map the storage folders and paths of a mount's items to API paths. Empty for unsupported types."""
     return _METHODS.get(kind_of(mount.type), {}) if is_auth(mount) else _ENGINES.get(mount.type, {})
 
 
 def has_names(mount: Mount) -> bool:
-    """Whether `secrets list`, `history` and `diff` know what a mount holds."""
+    """Return whether `secrets list`, `history` and `diff` can name the items in a mount."""
     return mount.is_kv or mount.is_policies or bool(named_records(mount))
 
 
 def named_prefix(mount: Mount, path: bytes) -> str | None:
-    """The key of `named_records` that a storage path of the mount is an item of. None for other records."""
-    stored = _stored(mount, path)
-    prefix = next((each for each in named_records(mount) if stored.startswith(each)), None)
-    # Deeper records are no items, such as transit's own key for imports.
-    return None if prefix is None or "/" in stored[len(prefix) :] else prefix
+    """Return the key of `item_prefixes` that matches a storage path, or None if the record is not an item."""
+    relative_path = _stored(mount, path)
+    prefix = next(
+        (candidate for candidate in named_records(mount) if relative_path.startswith(candidate)), None
+    )
+    # Nested records, such as transit's own key for imports, are not items.
+    return None if prefix is None or "/" in relative_path[len(prefix) :] else prefix
 
 
 def api_name(mount: Mount, prefix: str, path: bytes, text: bytes) -> str:
-    """The path in the API of an opened record, given its `named_prefix`."""
+    """Return the API path of a decrypted record. `prefix` comes from `find_item_prefix`."""
     name = (read_data(text) or {}).get("name") if prefix == _ISSUERS else None
-    return named_records(mount)[prefix] + (
-        name if name and isinstance(name, str) else _stored(mount, path).removeprefix(prefix)
-    )
+    api_prefix = named_records(mount)[prefix]
+    if name and isinstance(name, str):
+        return api_prefix + name
+    return api_prefix + _stored(mount, path).removeprefix(prefix)
 
 
 def _stored(mount: Mount, path: bytes) -> str:

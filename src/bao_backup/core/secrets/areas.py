@@ -1,7 +1,8 @@
-"""Sorts the records that are no secrets, policies, keys or roles into areas, such as the users of a method.
+"""Groups records other than secrets, policies, keys and roles into areas, such as an auth method's users.
 
-Of an area, bao-backup knows only whether it changed. Records that a server rewrites by itself, or when it is
-merely used, belong to none. Any record that is not listed here belongs to one, so nothing unknown is missed.
+bao-backup can only detect whether an area changed. Records that a server rewrites on its own, or during
+ordinary use, belong to no area. Every record that is not listed here gets a fallback area, so changes to
+unknown records are never missed.
 """
 
 from __future__ import annotations
@@ -18,10 +19,10 @@ from bao_backup.core.snapshot.protobuf import Fields, NotProtobufError, bytes_fi
 
 
 class Member(NamedTuple):
-    """One thing in an area, without the fields that change by themselves."""
+    """One object in an area, without its volatile fields."""
 
     content: bytes
-    #: Whether a login made it. Then only its loss is a change.
+    #: Whether a login created it. If so, only its removal counts as a change.
     from_login: bool = False
 
 
@@ -32,7 +33,7 @@ def _whole(text: bytes) -> Iterable[Member]:
 class Area(NamedTuple):
     """Records that are compared only as a whole."""
 
-    #: In the API, below its mount, or below the namespace if it has no mount.
+    #: The API path, relative to the mount, or to the namespace if the area has no mount.
     path: str
     #: Such as "the groups".
     title: str
@@ -40,7 +41,10 @@ class Area(NamedTuple):
 
 
 def _entities(text: bytes) -> Iterable[Member]:
-    """Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled}."""
+    """Yield the entities in a bucket.
+
+    Protobuf: Entity {1: aliases, 3: name, 4: metadata, 6: last update, 8: policies, 10: MFA, 11: disabled}.
+    """
     for entity in read_bucket(text):
         aliases = [read_message(alias) for alias in entity.get(1, []) if isinstance(alias, bytes)]
         configured = entity.keys() & {4, 7, 8, 10, 11} or any(12 in alias for alias in aliases)
@@ -50,38 +54,55 @@ def _entities(text: bytes) -> Iterable[Member]:
 
 
 def _local_aliases(text: bytes) -> Iterable[Member]:
-    """The aliases of local auth methods are stored apart from their entities: {1: aliases}."""
+    """Yield the aliases of local auth methods in a bucket.
+
+    They are stored separately from their entities, as the protobuf message {1: aliases}.
+    """
     for item in read_bucket(text):
         for alias in (read_message(alias) for alias in item.get(1, []) if isinstance(alias, bytes)):
             yield Member(_alias(alias), from_login=12 not in alias)
 
 
 def _alias(alias: Fields) -> bytes:
-    """Alias {3, 5: type and path of its mount, 6: the last login's metadata, 9: last update, 12: custom}."""
+    """Serialize an alias without its volatile fields.
+
+    Protobuf: Alias {3, 5: type and path of its mount, 6: the last login's metadata, 9: last update, 12:
+    custom metadata}.
+    """
     return _without(alias, 3, 5, 6, 9)
 
 
 def _groups(text: bytes) -> Iterable[Member]:
-    """Group {5: entities, 8: last update, 9: revision, 11: alias, 12: type}. Logins fill external ones."""
+    """Yield the groups in a bucket, ignoring the members of external groups, which logins update.
+
+    Protobuf: Group {5: entities, 8: last update, 9: revision, 11: alias, 12: type}.
+    """
     for group in read_bucket(text):
-        by_login = (5,) if bytes_field(group, 12) == b"external" else ()
-        yield Member(_without(group, 8, 9, 11, *by_login) + _alias(read_message(bytes_field(group, 11))))
+        login_fields = (5,) if bytes_field(group, 12) == b"external" else ()
+        yield Member(_without(group, 8, 9, 11, *login_fields) + _alias(read_message(bytes_field(group, 11))))
 
 
 def read_bucket(text: bytes) -> list[Fields]:
-    """Bucket {2: Item {2: Any {2: the message}}} (`helper/storagepacker`)."""
-    items = (item for item in read_message(decompress_snappy(text)).get(2, []) if isinstance(item, bytes))
-    return [read_message(bytes_field(read_message(bytes_field(read_message(item), 2)), 2)) for item in items]
+    """Decompress a `helper/storagepacker` bucket and return the messages in it.
+
+    Protobuf: Bucket {2: Item {2: Any {2: the message}}}.
+    """
+    messages = []
+    for item in read_message(decompress_snappy(text)).get(2, []):
+        if isinstance(item, bytes):
+            wrapper = read_message(bytes_field(read_message(item), 2))
+            messages.append(read_message(bytes_field(wrapper, 2)))
+    return messages
 
 
 def _without(fields: Fields, *numbers: int) -> bytes:
-    """The other fields, sorted: Go writes maps in any order."""
+    """Serialize all fields except the `excluded` numbers. They are sorted, since Go's map order is random."""
     kept = {number: sorted(map(repr, values)) for number, values in fields.items() if number not in numbers}
     return repr(sorted(kept.items())).encode()
 
 
 def _signing_key(text: bytes) -> Iterable[Member]:
-    """The settings of an OIDC key, which rotates by itself."""
+    """Return the settings of an OIDC key, without the fields that automatic rotation changes."""
     if (fields := read_data(text)) is None:
         return _whole(text)
     rotated = ("key_ring", "signing_key", "next_signing_key", "next_rotation")
@@ -89,14 +110,14 @@ def _signing_key(text: bytes) -> Iterable[Member]:
 
 
 def members_of(area: Area, text: bytes) -> list[Member]:
-    """What a decrypted record holds. One of an unknown form counts as a whole."""
+    """Split a decrypted record into members. A record in an unknown format counts as one member."""
     try:
         return list(area.members(text))
     except NotProtobufError:
         return [Member(text)]
 
 
-#: The beginning of a storage path -> its area, or None if it has none. The first match counts.
+#: Storage path prefix -> its area, or None if the records are ignored. The first match wins.
 _Table = Mapping[str, Area | None]
 
 _CONFIG = Area("config", "the configuration")
@@ -155,7 +176,7 @@ _OF_NAMESPACE: _Table = {
     # Salts of audit devices, Raft's own records, and what a disabled mount has not yet deleted.
     **dict.fromkeys(("audit/", "autopilot/", "raftchunking/", "logical/", "auth/")),
 }
-#: What every namespace starts with. These records may change, but nobody has created them.
+#: Records that every namespace starts with. They may change, but no user created them.
 PRESET = (
     "oidc_provider/assignment/allow_all",
     "oidc_provider/provider/default",
@@ -165,7 +186,7 @@ PRESET = (
 
 
 def area_in_mount(mount: Mount, name: str) -> Area | None:
-    """The area of a record that is no item, by its storage path below the mount's `folder`."""
+    """Return the area of a non-item record, given its storage path relative to the mount's `folder`."""
     if mount.is_kv:
         return _CONFIG if name == "config" else None
     tables = _OF_AUTH_METHODS if mount.path.startswith("auth/") else _OF_ENGINES
@@ -177,9 +198,10 @@ def area_in_mount(mount: Mount, name: str) -> Area | None:
 
 
 def area_in_namespace(name: str) -> Area | None:
-    """The area of a record outside all mounts, by its storage path below the namespace's folder."""
+    """Return the area of a record outside all mounts, given its storage path relative to the namespace."""
     for prefix, area in _OF_NAMESPACE.items():
         if name.startswith(prefix):
             return area
-    folder = "/".join(name.split("/")[: 2 if name.startswith(("sys/", "core/")) else 1])
+    depth = 2 if name.startswith(("sys/", "core/")) else 1
+    folder = "/".join(name.split("/")[:depth])
     return Area(f"sys/raw/{folder}", "records of an unknown kind")

@@ -1,6 +1,9 @@
-"""What an auth method with a new accessor must get back before its roles, and who gets in without it.
+"""Plans which aliases and MFA rules to rebind when an auth method has a new accessor.
 
-A server keeps the entities, groups and MFA rules of a disabled method, but they name its old accessor. An
+They must be rebound before the method's roles are restored. For those that cannot be, the plan says who could
+log in without their restrictions.
+
+A server keeps the entities, groups and MFA rules of a disabled method, but they refer to its old accessor. An
 entity gets a second alias, so that templates with the old accessor still resolve. A group can have only one
 alias, which is moved.
 """
@@ -17,7 +20,7 @@ from bao_backup.core.secrets.policies import Rule, narrows, parse_rules, restric
 from bao_backup.core.secrets.roles import kind_of
 from bao_backup.core.text import count_in_words
 
-#: Logins that the warnings of one auth method name.
+#: The maximum number of lost restrictions that are listed for one auth method.
 _MAX_NAMED = 20
 _LATER = "it refers to {}, the accessor of a disabled method that is not in the backup"
 
@@ -25,48 +28,48 @@ _LATER = "it refers to {}, the accessor of a disabled method that is not in the 
 class Method(NamedTuple):
     """The auth method whose roles are restored."""
 
-    #: At the server, with its namespace.
+    #: The path on the server, including the namespace.
     path: str
     type: str
     old_accessor: str
-    #: Empty while it is yet to be enabled.
+    #: Empty until the method is enabled.
     accessor: str = ""
     local: bool = False
-    #: Why its logins may be other people than in the backup, so that nothing is bound to it.
+    #: Why its logins may belong to different users than in the backup. If set, nothing is bound to it.
     mismatch: str = ""
-    #: Those that the restored roles give.
+    #: The policies that the restored roles grant.
     policies: Collection[str] = ()
-    #: Of AppRole: the restored role ids, which are the names of its logins. They are never shown.
+    #: AppRole only: the restored role IDs, which serve as alias names. They are never shown.
     role_ids: Collection[str] | None = None
     #: The accessors of all auth methods in the backup.
     backed_up: Collection[str] = ()
 
     def admits(self, alias: Alias) -> bool:
-        """Whether a restored role can log in under this alias."""
+        """Return whether a restored role can log in under this alias."""
         return self.role_ids is None or alias.name in self.role_ids
 
 
 class LiveDirectory(Directory, Protocol):
-    """The `Directory` of a server. The backup stands in for what is gone, or hidden from the token."""
+    """The `Directory` of a server. It falls back to the backup for what is deleted or unreadable."""
 
     def lacks_group(self, identifier: str) -> bool:
-        """Whether the server is known to have no such group."""
+        """Return whether the server is known to have no such group."""
         ...
 
     def lacks_policy(self, name: str) -> bool:
-        """Whether the server is known to have no such policy, even after this restore."""
+        """Return whether the server is known to have no such policy, even after this restore."""
         ...
 
     def why_hidden(self, alias: Alias) -> str:
-        """Why the owner of one of the server's aliases cannot be read. Empty if it can."""
+        """Return why the owner of an alias on the server cannot be read, or "" if it can."""
         ...
 
 
 class Survey(NamedTuple):
-    """What the server has in the method's namespace."""
+    """The identities and MFA rules that the server has in the auth method's namespace."""
 
     directory: LiveDirectory
-    #: Of entities and groups. None if they cannot be listed.
+    #: Entity and group aliases. None if they cannot be listed.
     aliases: Sequence[Alias] | None
     #: None if they cannot be read.
     mfa_rules: Sequence[MfaRule] | None
@@ -81,47 +84,51 @@ class Survey(NamedTuple):
 
 @dataclass
 class Bindings:
-    """The outcome for one auth method."""
+    """The rebinding plan for one auth method."""
 
-    #: What is to be bound to the new accessor.
+    #: The aliases and rules to bind to the new accessor.
     aliases: list[Alias] = field(default_factory=list)
     mfa_rules: list[MfaRule] = field(default_factory=list)
-    #: One sentence for each lost restriction, which says who gets in.
+    #: One sentence for each lost restriction, saying who could log in.
     losses: list[str] = field(default_factory=list)
-    #: Why an alias without restrictions is not bound -> how many.
+    #: The number of unrestricted aliases that are not rebound, by reason.
     unbound: dict[str, int] = field(default_factory=dict)
     #: Why the server may have restrictions that the plan does not know.
     unchecked: str = ""
 
 
 def plan_bindings(method: Method, stored: StoredIdentities, server: Survey) -> Bindings:
-    """Decide what is bound again, and which restrictions are lost."""
+    """Decide which aliases and MFA rules are rebound, and which restrictions are lost."""
     bindings = Bindings(unchecked=server.why_no_aliases or server.why_no_mfa_rules)
-    later = _later_accessors(method, stored, server)
-    limits = _Limits(method, stored, server, later)
-    for alias, holder, why in _match_aliases(method, stored, server, later):
-        if not why:
-            if not holder:
+    later_accessors = _later_accessors(method, stored, server)
+    finder = _Limits(method, stored, server, later_accessors)
+    for alias, existing, obstacle in _match_aliases(method, stored, server, later_accessors):
+        if not obstacle:
+            if not existing:
                 bindings.aliases.append(alias)
-            if lost := limits.deleted(holder or alias):
-                gone = "the server no longer has the group, policy or rule"
-                bindings.losses.append(f"{limits.who(alias)} could log in without {', '.join(lost)}: {gone}")
-        elif lost := [limit for limit in limits.of(alias) if not holder or limit not in limits.of(holder)]:
-            bindings.losses.append(f"{limits.who(alias)} could log in without {', '.join(lost)}: {why}")
+            if lost := finder.deleted(existing or alias):
+                cause = "the server no longer has the group, policy or rule"
+                bindings.losses.append(f"{finder.who(alias)} could log in without {', '.join(lost)}: {cause}")
+        elif lost := [
+            restriction
+            for restriction in finder.of(alias)
+            if not existing or restriction not in finder.of(existing)
+        ]:
+            bindings.losses.append(f"{finder.who(alias)} could log in without {', '.join(lost)}: {obstacle}")
         else:
-            bindings.unbound[why] = bindings.unbound.get(why, 0) + 1
-            if not bindings.unchecked and limits.is_held(alias):
+            bindings.unbound[obstacle] = bindings.unbound.get(obstacle, 0) + 1
+            if not bindings.unchecked and finder.is_held(alias):
                 bindings.unchecked = server.directory.why_hidden(alias)
-    for rule, why in _match_mfa_rules(method, stored, server, later):
-        if why:
-            bindings.losses.append(f"all users could log in without the MFA rule {rule.name}: {why}")
+    for rule, obstacle in _match_mfa_rules(method, stored, server, later_accessors):
+        if obstacle:
+            bindings.losses.append(f"all users could log in without the MFA rule {rule.name}: {obstacle}")
         else:
             bindings.mfa_rules.append(rule)
-    for name in limits.policies_with_old_accessor():
-        new = method.accessor or "the new one"
+    for name in finder.policies_with_old_accessor():
+        new_accessor = method.accessor or "the new one"
         bindings.losses.append(
             f"new users could log in without a restriction in the policy {name}, which uses the old "
-            f"accessor; replace {method.old_accessor} with {new} in it"
+            f"accessor; replace {method.old_accessor} with {new_accessor} in it"
         )
     if stored.unreadable:
         records = count_in_words(stored.unreadable, "record")
@@ -131,33 +138,35 @@ def plan_bindings(method: Method, stored: StoredIdentities, server: Survey) -> B
 
 
 def deleted_limits(policies: Collection[str], server: LiveDirectory) -> list[str]:
-    """Those of a token's policies that the server lacks, and that took something from the remaining ones."""
+    """Return the `policies` that are missing on the server and that restricted the remaining ones."""
     deleted = sorted(filter(server.lacks_policy, policies))
     if not deleted:
         return []
-    granted = [rule for name in {*policies} - {*deleted} for rule in parse_rules(server.policy(name))]
+    remaining = {*policies} - {*deleted}
+    granted = [rule for name in remaining for rule in parse_rules(server.policy(name))]
     return [name for name in deleted if narrows(parse_rules(server.policy(name)), granted)]
 
 
 def describe(method: Method, bindings: Bindings) -> Iterator[str]:
-    """The warnings for the plan."""
+    """Yield warnings about lost restrictions, aliases that are not rebound, and skipped checks."""
     yield from (f"{method.path}: {loss}" for loss in bindings.losses[:_MAX_NAMED])
-    if (more := len(bindings.losses) - _MAX_NAMED) > 0:
-        yield f"{method.path}: {more:,} more could log in without their restrictions"
-    for why, count in bindings.unbound.items():
+    if (omitted := len(bindings.losses) - _MAX_NAMED) > 0:
+        yield f"{method.path}: {omitted:,} more could log in without their restrictions"
+    for reason, count in bindings.unbound.items():
         aliases = "1 alias is" if count == 1 else f"{count:,} aliases are"
-        yield f"{method.path}: {aliases} not rebound, so logins lose their entities or groups: {why}"
-    if why := bindings.unchecked:
+        yield f"{method.path}: {aliases} not rebound, so logins lose their entities or groups: {reason}"
+    if reason := bindings.unchecked:
         yield (
             f"{method.path} has a new accessor, and restrictions that were added after the backup "
-            f"cannot be checked: {why}"
+            f"cannot be checked: {reason}"
         )
 
 
 def _later_accessors(method: Method, stored: StoredIdentities, server: Survey) -> set[str]:
-    """Those of the methods of this type that were enabled after the backup, and are disabled again.
+    """Return the accessors of methods of this type that were enabled after the backup and then disabled.
 
-    Each may have been this method. The server forgets its path and whom it trusted, so nothing is bound.
+    Any of them may have been this method. The server forgets their paths and whom they trusted, so their
+    aliases and rules are not rebound.
     """
     disabled = {alias.accessor for alias in server.aliases or () if not alias.method}
     if server.enabled is not None:
@@ -176,50 +185,54 @@ def _later_accessors(method: Method, stored: StoredIdentities, server: Survey) -
 def _match_aliases(
     method: Method, stored: StoredIdentities, server: Survey, later: Collection[str]
 ) -> Iterator[tuple[Alias, Alias | None, str]]:
-    """Each old alias, the alias that has its name at the new accessor, and why it cannot be bound."""
+    """Yield (alias, existing, obstacle) for each of the method's old aliases.
+
+    `existing` is the alias of the same name at the new accessor, if any. `obstacle` says why the alias cannot
+    be rebound, and is empty if it can.
+    """
     backed_up = {alias.id: alias for alias in stored.aliases if alias.accessor == method.old_accessor}
     current = [alias for alias in server.aliases or () if alias.accessor == method.accessor]
     by_name = {(alias.of_group, alias.name.lower()): alias for alias in current}
     owners = {alias.owner for alias in current}
     # An earlier restore may have moved a group's alias to a method that was then disabled, too.
-    held = {
+    on_server = {
         alias.id: alias
         for alias in server.aliases or ()
         if alias.accessor == method.old_accessor or alias.id in backed_up
     }
-    gone = [alias for alias in backed_up.values() if alias.id not in held]
-    newer = [alias for alias in server.aliases or () if alias.accessor in later and alias.id not in held]
-    for alias in filter(method.admits, [*held.values(), *gone, *newer]):
-        holder = by_name.get((alias.of_group, alias.name.lower()))
+    deleted = [alias for alias in backed_up.values() if alias.id not in on_server]
+    newer = [alias for alias in server.aliases or () if alias.accessor in later and alias.id not in on_server]
+    for alias in filter(method.admits, [*on_server.values(), *deleted, *newer]):
+        existing = by_name.get((alias.of_group, alias.name.lower()))
         kind = "group" if alias.of_group else "entity"
-        if holder and holder.owner == alias.owner:
-            why = ""
-        elif holder:
-            why = f"another {kind} already has this name at the new accessor"
-        elif alias.accessor in later and alias.id not in held:
-            why = _LATER.format(alias.accessor)
+        if existing and existing.owner == alias.owner:
+            obstacle = ""
+        elif existing:
+            obstacle = f"another {kind} already has this name at the new accessor"
+        elif alias.accessor in later and alias.id not in on_server:
+            obstacle = _LATER.format(alias.accessor)
         elif server.aliases is None:
-            why = server.why_no_aliases
-        elif alias.id not in held:
-            why = f"the server no longer has the {kind} or its alias"
+            obstacle = server.why_no_aliases
+        elif alias.id not in on_server:
+            obstacle = f"the server no longer has the {kind} or its alias"
         elif alias.owner in owners:
-            why = f"the {kind} has a different name at the new accessor"
+            obstacle = f"the {kind} has a different name at the new accessor"
         elif alias.of_group and alias.method:
-            why = f"a group has only one alias, and {alias.method} uses it"
+            obstacle = f"a group has only one alias, and {alias.method} uses it"
         elif alias.of_group and method.local:
-            why = "a local auth method cannot have group aliases"
+            obstacle = "a local auth method cannot have group aliases"
         else:
-            why = method.mismatch or server.denied(alias)
-        if not (why or holder):
+            obstacle = method.mismatch or server.denied(alias)
+        if not (obstacle or existing):
             owners.add(alias.owner)
             by_name[alias.of_group, alias.name.lower()] = alias
-        yield alias, holder, why
+        yield alias, existing, obstacle
 
 
 def _match_mfa_rules(
     method: Method, stored: StoredIdentities, server: Survey, later: Collection[str]
 ) -> Iterator[tuple[MfaRule, str]]:
-    """Each rule that applied to all logins of the method and no longer does, and why it cannot be bound."""
+    """Yield each MFA rule that no longer covers the method, with why it cannot be rebound ("" if it can)."""
 
     def applies(rule: MfaRule, accessor: str) -> bool:
         return accessor in rule.accessors or method.type in rule.types
@@ -231,8 +244,10 @@ def _match_mfa_rules(
         for rule in (*stored.mfa_rules, *current.values())
         if applies(rule, method.old_accessor)
     }
-    known = {rule.name for rule in stored.mfa_rules}
-    replaced = any(applies(rule, method.accessor) for name, rule in current.items() if name not in known)
+    backup_names = {rule.name for rule in stored.mfa_rules}
+    replaced = any(
+        applies(rule, method.accessor) for name, rule in current.items() if name not in backup_names
+    )
     for name, rule in rules.items():
         if server.mfa_rules is None:
             yield rule, server.why_no_mfa_rules
@@ -242,18 +257,20 @@ def _match_mfa_rules(
         elif not applies(current[name], method.accessor):
             yield current[name], method.mismatch or server.denied(rule)
     for name, rule in current.items():
-        named = [accessor for accessor in rule.accessors if accessor in later]
-        if named and name not in rules and not applies(rule, method.accessor):
-            yield rule, _LATER.format(named[0])
+        referenced = [accessor for accessor in rule.accessors if accessor in later]
+        if referenced and name not in rules and not applies(rule, method.accessor):
+            yield rule, _LATER.format(referenced[0])
 
 
 class _Limits:
-    """Finds what restricts the logins under an alias."""
+    """Finds the restrictions that apply to logins under an alias."""
 
     def __init__(
         self, method: Method, stored: StoredIdentities, server: Survey, later: Iterable[str]
     ) -> None:
-        self._method, self._stored, self._directory = method, stored, server.directory
+        self._method = method
+        self._stored = stored
+        self._directory = server.directory
         self._mfa_rules = [*stored.mfa_rules, *(server.mfa_rules or ())]
         self._server = server
         self._own_accessors = {method.old_accessor, method.accessor, *later} - {""}
@@ -262,7 +279,7 @@ class _Limits:
         self._verdicts: dict[str, bool] = {}
 
     def who(self, alias: Alias) -> str:
-        """Such as "mallory (entity m.smith)"."""
+        """Describe who logs in under an alias, such as "mallory (entity m.smith)"."""
         owner = self._owner(alias)
         name = owner.name if owner else alias.owner
         if alias.of_group:
@@ -270,7 +287,7 @@ class _Limits:
         return f"{alias.name if self._method.role_ids is None else 'an AppRole'} (entity {name})"
 
     def of(self, alias: Alias) -> list[str]:
-        """The restrictions of its entity or group, and of all groups above that."""
+        """Describe the restrictions on the alias's entity or group, and on all of its parent groups."""
         identities = [*self._with_groups(self._owner(alias), self._directory.group)]
         return [
             *("being disabled" for identity in identities if identity.disabled),
@@ -280,30 +297,34 @@ class _Limits:
         ]
 
     def deleted(self, alias: Alias) -> list[str]:
-        """The restrictions that a bound alias loses, because a group, a policy or an MFA rule is gone.
+        """Describe the restrictions that a bound alias loses because a group, policy or MFA rule is gone.
 
-        Not those that somebody has lifted since, such as by taking the entity out of a group.
+        Restrictions that were lifted deliberately, such as by removing the entity from a group, do not count.
         """
-        stored, server = self._stored, self._directory
+        stored = self._stored
+        server = self._directory
         owner = stored.group(alias.owner) if alias.of_group else stored.entity(alias.owner)
-        before = [*self._with_groups(owner, stored.group)]
-        through_deleted = [
+        old_identities = [*self._with_groups(owner, stored.group)]
+        via_deleted_groups = [
             identity
-            for group in before[1:]
+            for group in old_identities[1:]
             if server.lacks_group(group.id)
             for identity in self._with_groups(group, stored.group)
         ]
-        policies = {name for name in _policies(through_deleted) if self._restricts(name)}
-        rules = _requiring(stored.mfa_rules, through_deleted) | _requiring(self._deleted_mfa_rules, before)
-        if not (policies or rules or any(map(server.lacks_policy, _policies(before)))):
+        policies = {name for name in _policies(via_deleted_groups) if self._restricts(name)}
+        rules = _requiring(stored.mfa_rules, via_deleted_groups) | _requiring(
+            self._deleted_mfa_rules, old_identities
+        )
+        if not (policies or rules or any(map(server.lacks_policy, _policies(old_identities)))):
             return []
-        now = [*self._with_groups(self._owner(alias), self._existing_group)]
-        if any(identity.disabled for identity in now):
+        live_identities = [*self._with_groups(self._owner(alias), self._existing_group)]
+        if any(identity.disabled for identity in live_identities):
             return []
-        policies -= _policies(now)
-        policies |= _policies(now) & {*deleted_limits({*self._method.policies, *_policies(now)}, server)}
+        live_policies = _policies(live_identities)
+        policies -= live_policies
+        policies |= live_policies & {*deleted_limits({*self._method.policies, *live_policies}, server)}
         live_rules = stored.mfa_rules if self._server.mfa_rules is None else self._server.mfa_rules
-        if _requiring(live_rules, now) or any(map(self._covers_method, live_rules)):
+        if _requiring(live_rules, live_identities) or any(map(self._covers_method, live_rules)):
             rules = set()
         return [
             *(f"the policy {name}" for name in sorted(policies)),
@@ -311,25 +332,25 @@ class _Limits:
         ]
 
     def is_held(self, alias: Alias) -> bool:
-        """Whether the server has the alias."""
+        """Return whether the server has the alias."""
         return alias.id in self._held
 
     def policies_with_old_accessor(self) -> list[str]:
-        """The policies that restrict by a template which only an old alias resolves."""
+        """Return the policies whose restrictions use a template that contains the old accessor."""
         marker = f"aliases.{self._method.old_accessor}."
         backed_up = (name for name, text in self._stored.policies.items() if marker in text)
         return sorted(self._having(marker, {*backed_up, *self._method.policies}))
 
     def _templated(self, alias: Alias, identities: Sequence[Identity]) -> list[str]:
-        """The roles' policies that restrict by a template which a new entity would resolve otherwise."""
+        """Return the roles' policies whose restricting templates resolve differently for a new entity."""
         entity = identities[0] if identities and not alias.of_group else None
-        has = {
+        attributes = {
             "identity.entity.name": entity and not entity.name.startswith("entity_"),
             "identity.entity.metadata.": entity and entity.has_metadata,
             "identity.groups.": alias.of_group or len(identities) > 1,
             ".custom_metadata.": alias.custom_metadata,
         }
-        markers = [marker for marker, present in has.items() if present]
+        markers = [marker for marker, present in attributes.items() if present]
         return sorted({name for marker in markers for name in self._having(marker, self._method.policies)})
 
     @cached_property
@@ -351,7 +372,10 @@ class _Limits:
         return None if self._directory.lacks_group(identifier) else self._directory.group(identifier)
 
     def _having(self, marker: str, policies: Iterable[str]) -> Iterator[str]:
-        """The policies that restrict by a path with this template. Their other rules stay without it."""
+        """Yield the policies that have a restricting rule whose path contains `marker`.
+
+        A policy's other rules still apply if the template does not resolve.
+        """
         for name in policies:
             templated = [rule for rule in self._rules(name) if marker in rule.path]
             if templated and any(restricting(templated, [*self._granted, *self._rules(name)])):
@@ -368,15 +392,20 @@ class _Limits:
         return self._parsed[policy]
 
     def _owner(self, alias: Alias) -> Identity | None:
-        """As it is now if the server holds the alias, and otherwise as it was."""
+        """Return the alias's entity or group: from the server if it has the alias, else from the backup."""
         directory: Directory = self._directory if self.is_held(alias) else self._stored
         return directory.group(alias.owner) if alias.of_group else directory.entity(alias.owner)
 
     def _with_groups(
         self, owner: Identity | None, find_group: Callable[[str], Identity | None]
     ) -> Iterator[Identity]:
-        """A login sets its own membership in the method's external groups, so those have their own alias."""
-        pending, seen = [owner] if owner else [], set[str]()
+        """Yield `owner` and all groups that it belongs to, directly or indirectly.
+
+        The method's external groups are skipped: each login sets that membership, and they have aliases of
+        their own.
+        """
+        pending = [owner] if owner else []
+        seen: set[str] = set()
         while pending:
             identity = pending.pop()
             yield identity
@@ -390,6 +419,6 @@ def _policies(identities: Iterable[Identity]) -> set[str]:
 
 
 def _requiring(rules: Iterable[MfaRule], identities: Iterable[Identity]) -> set[str]:
-    """The names of the MFA rules that name one of these entities or groups."""
+    """Return the names of the MFA rules that apply to one of these entities or groups."""
     ids = {identity.id for identity in identities}
     return {rule.name for rule in rules if not ids.isdisjoint(rule.identities)}

@@ -1,4 +1,4 @@
-"""What happened to a secret between two backups, and which backup brings it back."""
+"""Detects how a secret changed between two backups, and which backup to restore it from."""
 
 from __future__ import annotations
 
@@ -15,11 +15,13 @@ from bao_backup.core.secrets.kv import SecretMetadata, Stock
 from bao_backup.core.text import time_in_words
 from bao_backup.core.values import Value
 
-THERE, DELETED, DESTROYED = "there", "deleted", "destroyed"
+THERE = "there"
+DELETED = "deleted"
+DESTROYED = "destroyed"
 
 
 class ChangeKind(StrEnum):
-    """What a backup shows of a secret, compared with the opened backup before it."""
+    """How a secret differs from the previous opened backup."""
 
     #: It is in the first opened backup. When it appeared is not known.
     FOUND = "found"
@@ -29,9 +31,9 @@ class ChangeKind(StrEnum):
     DELETED = "deleted"
     UNDELETED = "undeleted"
     DESTROYED = "destroyed"
-    #: Nothing of it is left.
+    #: No record of it is left.
     VANISHED = "vanished"
-    #: Its engine has another path.
+    #: Its engine was moved to another path.
     MOVED = "moved"
 
 
@@ -56,7 +58,7 @@ class SecretChange(Value, frozen=True, kw_only=True, omit_defaults=False):
     #: The key of the newest backup with this value. After a loss: with the last value.
     restore_from: str | None = None
     note: str = ""
-    #: The value, only if it was asked for.
+    #: The value, only if it was requested.
     fields: dict[str, Any] | msgspec.UnsetType = msgspec.UNSET
 
     def __repr__(self) -> str:
@@ -64,7 +66,7 @@ class SecretChange(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class UnopenedBackup(Value, frozen=True, kw_only=True):
-    """A backup that says nothing about the path, and why."""
+    """A backup that could not be searched for the path, with the reason."""
 
     key: str
     time: datetime
@@ -74,7 +76,7 @@ class UnopenedBackup(Value, frozen=True, kw_only=True):
 
 
 class BackupTimes(NamedTuple):
-    """When a backup's data is from."""
+    """The time range in which a backup's data was captured."""
 
     #: The data is not older than `earliest`, and not newer than `latest`.
     earliest: datetime
@@ -84,7 +86,10 @@ class BackupTimes(NamedTuple):
 
     @classmethod
     def of(cls, backup: StoredBackup, receipt: Receipt | None) -> BackupTimes:
-        """The times of the run. A key only has the slot, and a run may be hours late."""
+        """Return the times from the receipt, falling back to those of the stored object.
+
+        The receipt is preferred because a key only has the slot, and a run may be hours late.
+        """
         if receipt is None or receipt.started is None or receipt.finished is None:
             taken = backup.modified if backup.misdated else backup.taken
             return cls(taken, taken, max(taken, backup.modified) + timedelta(seconds=1))
@@ -93,16 +98,16 @@ class BackupTimes(NamedTuple):
 
 
 class SecretState(Value, frozen=True, kw_only=True, array_like=True):
-    """What is compared of a secret. It holds no value."""
+    """The attributes of a secret that are compared between backups. The value is only a digest."""
 
     namespace: str
     path: str
     state: str
     version: int | None
-    #: As the server prints them. Empty for none.
+    #: Timestamps in the server's format. Empty if not set.
     created: str
     deleted: str
-    #: Digests of the value and of the metadata that people set.
+    #: Digests of the value and of the user-defined metadata.
     value: bytes
     settings: bytes
 
@@ -110,13 +115,13 @@ class SecretState(Value, frozen=True, kw_only=True, array_like=True):
 def state_of(
     place: tuple[str, str], metadata: SecretMetadata | None, fields: dict[str, Any] | None, now: datetime
 ) -> SecretState:
-    """The state of the secret at a namespace and path, in a backup of this time."""
+    """Return the state of the secret at `location` (namespace, path) in a backup taken at `now`."""
     current = metadata.find(0) if metadata else None
-    stock = Stock.MISSING if fields is None else Stock.THERE
+    presence = Stock.MISSING if fields is None else Stock.THERE
     return SecretState(
         namespace=place[0],
         path=place[1],
-        state=stock.describe(current, now) if metadata else stock.value,
+        state=presence.describe(current, now) if metadata else presence.value,
         version=metadata.current if metadata else None,
         created=current.created_time if current else "",
         deleted=current.deletion_time if current else "",
@@ -126,7 +131,7 @@ def state_of(
 
 
 def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, list[str]] | None:
-    """The change from one state to the next, with remarks. None if there is none."""
+    """Return the kind of change from `old` to `new`, with notes, or None if nothing changed."""
     written = old is None or (old.version, old.created) != (new.version, new.created)
     notes = [f"written {_time(new.created)}"] if written and new.created else []
     if new.state == DELETED and (written or old is None or old.state != DELETED):
@@ -146,26 +151,31 @@ def find_change(old: SecretState | None, new: SecretState) -> tuple[ChangeKind, 
 
 
 def find_newer_value(old: SecretState, new: SecretState, metadata: SecretMetadata | None) -> int:
-    """The version with the last value of a lost secret, if only the `new` state's backup has it. Else 0."""
+    """Return the version with a lost secret's last value if only the backup of `new` has it, else 0."""
     if new.state == DELETED:
         return (new.version or 0) if new.value != old.value else 0
-    kept = [each for each in (metadata.versions if metadata else ()) if not each.destroyed]
-    if new.state != DESTROYED or not kept:
+    versions = metadata.versions if metadata else ()
+    surviving = [version for version in versions if not version.destroyed]
+    if new.state != DESTROYED or not surviving:
         return 0
-    newer = not old.created or datetime.fromisoformat(kept[-1].created_time) > datetime.fromisoformat(
-        old.created
-    )
-    return kept[-1].version if newer else 0
+    newest = surviving[-1]
+    if not old.created or datetime.fromisoformat(newest.created_time) > datetime.fromisoformat(old.created):
+        return newest.version
+    return 0
 
 
 def find_source(state: SecretState, last: str, alive: str | None) -> str | None:
-    """The backup to restore from. `last` is the newest with this state, `alive` has an earlier value."""
+    """Return the key of the backup to restore a secret from, or None if no backup has a value.
+
+    `last_backup` is the newest backup with this state. `last_with_value` has an earlier value.
+    """
     if state.state == THERE:
         return last
     return alive or (last if state.state == DELETED else None)
 
 
 def _kind(old: SecretState, new: SecretState, *, written: bool) -> ChangeKind | None:
+    """Return how a secret's value or state changed, or None. `written` means that it has a new version."""
     if old.state == new.state and old.value == new.value and not written:
         return None
     if new.state in {DELETED, DESTROYED}:

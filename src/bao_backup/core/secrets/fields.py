@@ -1,6 +1,6 @@
-"""Fields that only one side knows: the backup's product, the server's, or this program.
+"""Handles fields that the backup's product, the server's product and bao-backup do not all know.
 
-Such a field is no obstacle while it is unset. One that is set is named, and never dropped silently.
+Such a field is ignored while it is unset. If it is set, it is reported and never dropped silently.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from bao_backup.core.secrets.item import Item, same_value
 T = TypeVar("T", bound=msgspec.Struct)
 
 UPGRADE = "upgrade bao-backup"
-#: Go's texts for a duration and a time that nobody has set.
+#: How Go formats a zero duration and a zero time.
 _ZEROS = ("0s", "0001-01-01T00:00:00Z")
 
 
@@ -27,16 +27,16 @@ class UnknownFieldsError(ValueError):
 
 
 def is_set(value: Any) -> bool:
-    """Whether a value from JSON is anything but Go's zero value."""
+    """Return whether a value from JSON is anything but Go's zero value."""
     return bool(value) and value not in _ZEROS
 
 
 def differing_fields(
     backup: Mapping[str, Any], server: Mapping[str, Any], defaults: Mapping[str, Any]
 ) -> list[str]:
-    """The sorted names of the backup's fields that the server has otherwise.
+    """Return the sorted names of the backup's fields that have a different value on the server.
 
-    A field that the server lacks is equal if it is empty, or has its value in `defaults`.
+    A field that the server does not have counts as equal if it is unset or matches `defaults`.
     """
 
     def differs(name: str, value: Any) -> bool:
@@ -50,48 +50,54 @@ def differing_fields(
 def split_hidden(
     backup: Mapping[str, Any], server: Mapping[str, Any], hidden: Collection[str]
 ) -> tuple[dict[str, Any], list[str]]:
-    """The backup's fields that can be compared, and the sorted names of the set ones that cannot.
+    """Return the backup's comparable fields, and the sorted names of the set fields that are hidden.
 
-    A server may leave out each `hidden` field. If that is a map, it may leave out single keys instead.
+    A server may omit any `hidden` field from its response. If the field is a map, it may omit single keys
+    instead.
     """
-    visible, unseen = dict(backup), []
+    visible = dict(backup)
+    omitted = []
     for name in backup.keys() & hidden:
-        ours, theirs = backup[name], server.get(name)
+        backup_value = backup[name]
+        server_value = server.get(name)
         if name not in server:
             del visible[name]
-            unseen += [name] if is_set(ours) else []
-        elif isinstance(ours, dict) and isinstance(theirs, dict) and theirs:
-            visible[name] = {key: value for key, value in ours.items() if key in theirs}
-            unseen += [f"{name}.{key}" for key, value in ours.items() if key not in theirs and is_set(value)]
-    return visible, sorted(unseen)
+            if is_set(backup_value):
+                omitted.append(name)
+        elif isinstance(backup_value, dict) and isinstance(server_value, dict) and server_value:
+            visible[name] = {key: value for key, value in backup_value.items() if key in server_value}
+            for key, value in backup_value.items():
+                if key not in server_value and is_set(value):
+                    omitted.append(f"{name}.{key}")
+    return visible, sorted(omitted)
 
 
 def check_known(
     record: Mapping[str, Any], known: Collection[str], defaults: Mapping[str, Any] | None = None
 ) -> None:
-    """Raise UnknownFieldsError if a field that is not `known` is set, and not to its value in `defaults`."""
+    """Raise UnknownFieldsError if a field outside `known_names` is set to a non-default value."""
     if names := differing_fields(unknown_fields(record, known), {}, defaults or {}):
         raise UnknownFieldsError(names)
 
 
 def unknown_fields(record: Mapping[str, Any], known: Collection[str]) -> dict[str, Any]:
-    """The fields that are set, and not `known`."""
+    """Return the fields that are set and are not in `known_names`."""
     return {name: value for name, value in record.items() if name not in known and _holds_value(value)}
 
 
 def decode_record(record: bytes | Mapping[str, Any], form: type[T]) -> T:
-    """Decode a JSON record, or a part of one. Raises UnknownFieldsError, and msgspec.DecodeError."""
+    """Decode a JSON record, or part of one. Raises UnknownFieldsError or msgspec.DecodeError."""
     fields = msgspec.json.decode(record, type=dict[str, Any]) if isinstance(record, bytes) else record
     check_known(fields, form.__struct_encode_fields__)
     return msgspec.convert(fields, form, str_keys=True)
 
 
 def unknown_form(name: str, error: Exception | None = None) -> Item:
-    """The item for a record that is not understood. Only an UnknownFieldsError is quoted."""
+    """Return an unreadable item for a record that cannot be parsed. Only an UnknownFieldsError is quoted."""
     why = str(error) if isinstance(error, UnknownFieldsError) else "its record has an unknown format"
     return Item(name, absent=why, unreadable=True)
 
 
 def _holds_value(value: Any) -> bool:
-    """Go stores an unset structure with all its fields."""
+    """Like `is_set`, but recurse into maps, because Go stores an unset struct with all its fields."""
     return any(map(_holds_value, value.values())) if isinstance(value, dict) else is_set(value)

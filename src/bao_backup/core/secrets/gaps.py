@@ -1,4 +1,4 @@
-"""Counts what a reading of secrets could not decrypt or understand, so that nothing is left out silently."""
+"""Tracks the records that could not be decrypted or parsed, so that none is skipped silently."""
 
 from __future__ import annotations
 
@@ -9,26 +9,27 @@ from bao_backup.core.text import count_in_words
 
 
 class Gaps:
-    """The gaps in what one command has read of one backup.
+    """The records and namespaces of one backup that a command could not read.
 
     Attributes:
-        damaged: the first record that failed its authentication.
-        unknown: the number of records whose form or content is unknown.
+        damaged: the first record that failed authentication.
+        unknown: the number of records whose format or content is unknown.
         wrapped: the number of records that Vault Enterprise has wrapped with the seal.
         closed: the paths of the namespaces that the given keys do not open.
     """
 
     def __init__(self) -> None:
         self.damaged: Entry | None = None
-        self.unknown = self.wrapped = 0
+        self.unknown = 0
+        self.wrapped = 0
         self.closed: set[str] = set()
 
     def decrypt(self, keyrings: Keyrings, path: bytes, value: bytes) -> bytes | None:
-        """The plain value of a record. If there is none, the record is counted."""
-        text = keyrings.decrypt(path, value)
-        if text is None:
+        """Return a record's plaintext. If it cannot be decrypted, count it and return None."""
+        plaintext = keyrings.decrypt(path, value)
+        if plaintext is None:
             self.add(path, value)
-        return text
+        return plaintext
 
     def add(self, path: bytes, value: bytes) -> None:
         """Count a record of an open namespace that no key decrypts."""
@@ -42,14 +43,14 @@ class Gaps:
 
     @property
     def warnings(self) -> list[str]:
-        """One sentence for each kind of gap that is no damage."""
-        found = [
+        """One warning for each kind of gap other than damage."""
+        warnings = [
             f"the sealed namespace {path} is skipped; to open it, pass --namespace-keys {path[:-1]}=FILE"
             for path in sorted(self.closed)
         ]
         if self.wrapped:
             count = count_in_words(self.wrapped, "record")
-            found.append(f"cannot read {count} with Vault Enterprise's seal wrap, which is not supported")
+            warnings.append(f"cannot read {count} with Vault Enterprise's seal wrap, which is not supported")
         if self.unknown:
-            found.append(f"cannot read {count_in_words(self.unknown, 'record')} of unknown format")
-        return found
+            warnings.append(f"cannot read {count_in_words(self.unknown, 'record')} of unknown format")
+        return warnings

@@ -1,4 +1,4 @@
-"""Entities, groups, their aliases and login MFA, from a backup's records (`helper/identity/types.proto`)."""
+"""Parses entities, groups, aliases and login MFA from a backup's records (`helper/identity/types.proto`)."""
 
 from __future__ import annotations
 
@@ -11,11 +11,13 @@ from bao_backup.core.secrets.areas import read_bucket
 from bao_backup.core.snapshot.protobuf import Fields, bytes_field, number_field, read_message
 
 #: The storage folders of entities, of the aliases of local auth methods, and of groups.
-ENTITIES, LOCAL_ALIASES, GROUPS = "packer/buckets/", "packer/local-aliases/", "packer/group/"
+ENTITIES = "packer/buckets/"
+LOCAL_ALIASES = "packer/local-aliases/"
+GROUPS = "packer/group/"
 
 
 class Alias(NamedTuple):
-    """Ties the name of a login, or of a group in it, to an entity or an external group."""
+    """Binds a user or group name of an auth method to an entity or an external group."""
 
     id: str
     name: str
@@ -37,7 +39,7 @@ class Identity(NamedTuple):
     #: The ids of the groups that it is a direct member of.
     groups: tuple[str, ...] = ()
     disabled: bool = False
-    #: Of an external group: the accessor of its alias.
+    #: External groups only: the accessor of the group's alias.
     accessor: str = ""
     has_metadata: bool = False
 
@@ -53,18 +55,18 @@ class MfaRule(NamedTuple):
 
 
 class Directory(Protocol):
-    """Looks up what an alias leads to, in one namespace."""
+    """Looks up the entities, groups and policies of one namespace."""
 
     def entity(self, identifier: str) -> Identity | None:
-        """None if it is not known."""
+        """Return the entity with this ID, or None if it is unknown."""
         ...
 
     def group(self, identifier: str) -> Identity | None:
-        """None if it is not known."""
+        """Return the group with this ID, or None if it is unknown."""
         ...
 
     def policy(self, name: str) -> str:
-        """The text of an ACL policy. Empty if it is not known."""
+        """Return the text of an ACL policy, or "" if it is unknown."""
         ...
 
 
@@ -77,21 +79,23 @@ class StoredIdentities:
     policies: dict[str, str] = field(default_factory=dict)
     entities: dict[str, Identity] = field(default_factory=dict)
     groups: dict[str, Identity] = field(default_factory=dict)
-    #: The id of an entity -> those of its groups. Only groups store that.
+    #: Entity ID -> the IDs of its groups. Membership is stored only in the group records.
     memberships: dict[str, list[str]] = field(default_factory=dict)
     #: The number of its records that cannot be read.
     unreadable: int = 0
 
     @cached_property
     def attached_policies(self) -> set[str]:
-        """The names of the policies of all entities and groups. Ask only after all records are read."""
+        """The policy names of all entities and groups. Cached, so add all records before using it."""
         identities = (*self.entities.values(), *self.groups.values())
         return {name.lower() for identity in identities for name in identity.policies}
 
     def entity(self, identifier: str) -> Identity | None:
         """See `Directory`."""
-        found = self.entities.get(identifier)
-        return found and found._replace(groups=tuple(self.memberships.get(identifier, ())))
+        entity = self.entities.get(identifier)
+        if entity is None:
+            return None
+        return entity._replace(groups=tuple(self.memberships.get(identifier, ())))
 
     def group(self, identifier: str) -> Identity | None:
         """See `Directory`."""
@@ -102,7 +106,7 @@ class StoredIdentities:
         return self.policies.get(name.lower(), "")
 
     def take_bucket(self, name: str, text: bytes) -> None:
-        """Read a record of the identity engine by its storage path. Raises ValueError."""
+        """Add the contents of an identity engine bucket with the storage path `name`. Raises ValueError."""
         for fields in read_bucket(text):
             if name.startswith(GROUPS):
                 self._take_group(fields)
@@ -112,22 +116,26 @@ class StoredIdentities:
                 self._take_entity(fields)
 
     def take_mfa_rule(self, text: bytes) -> None:
-        """Read an enforcement {1: name, 4: accessors, 5: types, 6: groups, 7: entities}."""
+        """Add an MFA enforcement message {1: name, 4: accessors, 5: types, 6: groups, 7: entities}."""
         fields = read_message(text)
         identities = _texts(fields, 6) + _texts(fields, 7)
         self.mfa_rules.append(MfaRule(_text(fields, 1), _texts(fields, 4), _texts(fields, 5), identities))
 
     def _take_entity(self, fields: Fields) -> None:
-        """Entity {1: aliases, 2: id, 3: name, 4: metadata, 8: policies, 11: disabled}."""
+        """Add an Entity message {1: aliases, 2: id, 3: name, 4: metadata, 8: policies, 11: disabled}."""
         entity = Identity(_text(fields, 2), _text(fields, 3), _texts(fields, 8), has_metadata=4 in fields)
         self.entities[entity.id] = entity._replace(disabled=bool(number_field(fields, 11)))
 
     def _take_group(self, fields: Fields) -> None:
-        """Group {1: id, 2: name, 3: policies, 4: parents, 5: entities, 11: alias}."""
+        """Add a Group message {1: id, 2: name, 3: policies, 4: parents, 5: entities, 11: alias}."""
         aliases = [alias._replace(of_group=True) for alias in _aliases(fields.get(11, ()))]
         accessor = aliases[0].accessor if aliases else ""
         group = Identity(
-            _text(fields, 1), _text(fields, 2), _texts(fields, 3), _texts(fields, 4), accessor=accessor
+            id=_text(fields, 1),
+            name=_text(fields, 2),
+            policies=_texts(fields, 3),
+            groups=_texts(fields, 4),
+            accessor=accessor,
         )
         self.groups[group.id] = group
         self.aliases += aliases
@@ -136,12 +144,16 @@ class StoredIdentities:
 
 
 def _aliases(messages: Iterable[int | bytes]) -> Iterator[Alias]:
-    """Alias {1: id, 2: its entity or group, 4: accessor, 7: name, 12: custom metadata}."""
+    """Parse Alias messages {1: id, 2: its entity or group, 4: accessor, 7: name, 12: custom metadata}."""
     for fields in (read_message(message) for message in messages if isinstance(message, bytes)):
         pairs = (read_message(pair) for pair in fields.get(12, ()) if isinstance(pair, bytes))
         custom = {_text(pair, 1): _text(pair, 2) for pair in pairs} or None
         yield Alias(
-            _text(fields, 1), _text(fields, 7), _text(fields, 4), _text(fields, 2), custom_metadata=custom
+            id=_text(fields, 1),
+            name=_text(fields, 7),
+            accessor=_text(fields, 4),
+            owner=_text(fields, 2),
+            custom_metadata=custom,
         )
 
 

@@ -1,6 +1,7 @@
-"""One thing that can be restored by its name: a secret, a policy, a role, a key or a mount.
+"""`Item`, the unit of `secrets restore`: a secret, a policy, a role, a key or a mount.
 
-Decides about an item whose lifetime has ended: it comes back only if somebody names it.
+Also compares the values of items, and handles expiry: an expired item is restored only if it is requested by
+name.
 """
 
 from __future__ import annotations
@@ -24,28 +25,28 @@ _RENEWED = (
 
 
 class Stage:
-    """The order of writes: lower numbers first. Namespaces have their depth. A kind may add its own."""
+    """The order of writes, lowest first. A namespace's stage is its depth. A kind may define more stages."""
 
     MOUNT = 100
-    #: Configuration, and whatever limits what other items allow.
+    #: Configuration, and anything that restricts other items.
     RESTRICTION = 200
-    #: What other items refer to, such as a CA.
+    #: Items that others refer to, such as a CA.
     BASIS = 300
     ITEM = 400
-    #: What would hinder the other writes, such as a rate limit.
+    #: Items that would hinder the other writes, such as a rate limit.
     LAST = 900
 
 
 class Item(msgspec.Struct, frozen=True, array_like=True):
-    """An item as the backup has it. Printing it shows no value."""
+    """A restorable object from a backup. Its repr shows no value."""
 
-    #: Below the folder that is restored.
+    #: The path relative to the folder that is restored.
     name: str
-    #: The value, as the API takes it.
+    #: The value, in the API's format.
     data: dict[str, Any] = {}
-    #: What belongs to it beside the value, by the API's names. Defaults are left out.
+    #: Its metadata, under the API's field names. Defaults are omitted.
     settings: dict[str, Any] = {}
-    #: When its version was written, as the server prints that. Empty without versions.
+    #: When its version was created, in the server's time format. Empty for unversioned items.
     created: str = ""
     #: The deletion time of its version, in the same form. Empty if it has none.
     ends: str = ""
@@ -53,36 +54,36 @@ class Item(msgspec.Struct, frozen=True, array_like=True):
     absent: str = ""
     #: Whether it was alive, but the backup's value cannot be read. `absent` says so.
     unreadable: bool = False
-    #: For the plan, such as what cannot be restored of it.
+    #: A remark for the plan, such as which parts cannot be restored.
     note: str = ""
     #: Whether it was alive, but no restore can write it. `absent` says why.
     left_out: bool = False
     stage: int = Stage.ITEM
-    #: If it is not restored, no item of a later stage is whose name begins like this.
+    #: A name prefix. If this item is not restored, items of later stages with this prefix are held back.
     guards: str = ""
-    #: Whether nobody named it: it comes along with another item, and leaves what the server has.
+    #: Whether it is included implicitly with another item. If so, it never overwrites the server's item.
     beside: bool = False
-    #: Whether the request names it alone.
+    #: Whether it was requested individually, by name.
     named: bool = False
     #: Whether `guards` applies. If not, it holds back only the items that need it.
     blocks: bool = True
-    #: The paths at the server of items of earlier stages. If one is not restored, this one is held back.
-    #: A path that ends in a slash stands for all items below it.
+    #: The server paths of its dependencies, from earlier stages. If one is not restored, this item is held
+    #: back. A path that ends in a slash stands for all items below it.
     needs: tuple[str, ...] = ()
-    #: What a write means for the whole restore. A plan shows each such text once.
+    #: A warning about the whole restore if this item is written. The plan shows each distinct text once.
     plan_warning: str = ""
     #: Why a write would grant more than the backup did. Then it is left out, unless the server has it.
     withheld: str = ""
-    #: Names the fields that this program does not know. It is written without them, and is never unchanged.
+    #: A message naming its unsupported fields. It is written without them, and never counts as unchanged.
     unknown: str = ""
 
     def __repr__(self) -> str:
-        """Only the name."""
+        """Show only the name."""
         return f"Item({self.name!r})"
 
 
 def differing(ours: Mapping[str, Any], theirs: Mapping[str, Any]) -> list[str]:
-    """The sorted names of the fields that differ, or that only one side has."""
+    """Return the sorted keys whose values differ, or that only one mapping has."""
     shared = ours.keys() & theirs.keys()
     return sorted(
         name for name in {*ours, *theirs} if name not in shared or not same_value(ours[name], theirs[name])
@@ -90,9 +91,9 @@ def differing(ours: Mapping[str, Any], theirs: Mapping[str, Any]) -> list[str]:
 
 
 def same_value(ours: Any, theirs: Any, *, rounded: bool = False) -> bool:
-    """Whether two values from JSON are equal. Unlike in Python, true is not 1.
+    """Return whether two JSON values are equal. Unlike in Python, true is not 1.
 
-    `rounded`: the server returns each number as a 64-bit float, as KV version 2 does.
+    With `rounded`, numbers are compared as 64-bit floats, which is how KV version 2 returns them.
     """
     if isinstance(ours, dict) and isinstance(theirs, dict):
         return ours.keys() == theirs.keys() and all(
@@ -102,9 +103,10 @@ def same_value(ours: Any, theirs: Any, *, rounded: bool = False) -> bool:
         return len(ours) == len(theirs) and all(
             same_value(*pair, rounded=rounded) for pair in zip(ours, theirs, strict=True)
         )
-    left, right = _number(ours), _number(theirs)
-    if left is not None and right is not None:
-        return float(left) == float(right) if rounded else left == right
+    left_number = _number(ours)
+    right_number = _number(theirs)
+    if left_number is not None and right_number is not None:
+        return float(left_number) == float(right_number) if rounded else left_number == right_number
     return type(ours) is type(theirs) and bool(ours == theirs)
 
 
@@ -115,7 +117,11 @@ def _number(value: Any) -> Decimal | None:
 
 
 def in_folder(item: Item, now: datetime) -> Item:
-    """An item that comes with its folder. Without the accident, an expired one would be gone, too."""
+    """Mark an item of a recursive restore as absent if it has expired since the backup.
+
+    It would be gone by now even without the data loss. An item that expires later gets a warning that its
+    lifetime is reset.
+    """
     if not item.ends or item.absent:
         return item
     if datetime.fromisoformat(item.ends) > now:
@@ -124,7 +130,7 @@ def in_folder(item: Item, now: datetime) -> Item:
 
 
 def named_alone(item: Item, now: datetime) -> Item:
-    """An item that was asked for by its name. It is restored even if it has expired, with a note."""
+    """Add a note to an item that was requested by name, if it has expired. It is still restored."""
     if not item.ends or datetime.fromisoformat(item.ends) > now:
         return item
     note = f"this version expired or was deleted at {item.ends}; the restore makes it readable again"

@@ -1,13 +1,11 @@
-"""Secrets of KV engines, from their opened records.
+"""Parses the decrypted records of KV engines, and computes their storage paths.
 
-Version 1 stores a secret's JSON at its name. Version 2 stores the metadata of a name below `metadata/`, under
-an encrypted name with the clear one inside, and each version below `versions/`, under a digest of salt, name
-and number (`types.proto` of the engine).
+Version 1 stores a secret's JSON under its name. Version 2 stores each version below `versions/`, under a
+digest of salt, name and number. It stores the metadata below `metadata/`, under an encrypted name, with the
+plaintext name inside the record (`types.proto` of the engine).
 
-Where a versioned KV engine stores the metadata of a name.
-
-Each part of the name is encrypted by itself, always to the same text: with a key that is derived from the
-parts before it (`EncryptedKeyStorageWrapper` and convergent encryption, version 3, of `sdk/helper/keysutil`).
+Each segment of that name is encrypted separately and deterministically, with a key derived from the preceding
+segments (`EncryptedKeyStorageWrapper` and convergent encryption, version 3, of `sdk/helper/keysutil`).
 """
 
 from __future__ import annotations
@@ -42,7 +40,7 @@ _NANOSECONDS = 1_000_000_000
 #: Keeps fractions as they are written: a float would lose digits.
 _FIELDS = msgspec.json.Decoder(dict[str, Any], float_hook=msgspec.Raw)
 
-#: The record with the key of the names. It is stored before the metadata.
+#: The record with the key that encrypts names. It is stored before the metadata.
 NAME_KEYS = b"archive/metadata"
 _DIGITS = (string.digits + string.ascii_lowercase + string.ascii_uppercase).encode()
 
@@ -57,12 +55,14 @@ class VersionState(Value, frozen=True, kw_only=True, omit_defaults=False):
     destroyed: bool = False
 
     def is_deleted(self, now: datetime) -> bool:
-        """Whether a server would count it as deleted at this time."""
+        """Return whether a server would count it as deleted at this time."""
         return bool(self.deletion_time) and datetime.fromisoformat(self.deletion_time) <= now
 
     def describe(self, now: datetime) -> str:
-        """Whether the value is there, deleted or destroyed."""
-        return "destroyed" if self.destroyed else "deleted" if self.is_deleted(now) else "there"
+        """Return "there", "deleted" or "destroyed"."""
+        if self.destroyed:
+            return "destroyed"
+        return "deleted" if self.is_deleted(now) else "there"
 
 
 class Stock(StrEnum):
@@ -74,12 +74,14 @@ class Stock(StrEnum):
 
     @classmethod
     def of(cls, value: object | None) -> Stock:
-        """The stock of a record that exists, from its decrypted value."""
+        """Return the status of an existing record, given its decrypted value or None."""
         return cls.UNREADABLE if value is None else cls.THERE
 
     def describe(self, state: VersionState | None, now: datetime) -> str:
-        """The state of a version. It is "there" or "deleted" only if its value can be read."""
-        return state.describe(now) if state and (state.destroyed or self is Stock.THERE) else self.value
+        """Describe the state of a version. It is "there" or "deleted" only if its value can be read."""
+        if state and (state.destroyed or self is Stock.THERE):
+            return state.describe(now)
+        return self.value
 
 
 class SecretMetadata(Value, frozen=True, kw_only=True):
@@ -100,7 +102,7 @@ class SecretMetadata(Value, frozen=True, kw_only=True):
 
     @property
     def settings(self) -> dict[str, Any]:
-        """What people have set, as the API takes it. Defaults are left out."""
+        """The user-defined settings, in the API's format. Defaults are omitted."""
         settings = {
             "custom_metadata": self.custom,
             "max_versions": self.max_versions,
@@ -111,7 +113,7 @@ class SecretMetadata(Value, frozen=True, kw_only=True):
         return {name: value for name, value in settings.items() if value}
 
     def find(self, version: int) -> VersionState | None:
-        """This version, or the current one for 0. None if it was deleted."""
+        """Return this version (0 means the current one), or None if the metadata does not list it."""
         wanted = version or self.current
         return next((state for state in self.versions if state.version == wanted), None)
 
@@ -122,7 +124,7 @@ class Secret:
     def __init__(
         self, data: dict[str, Any], state: VersionState | None = None, metadata: SecretMetadata | None = None
     ) -> None:
-        """`state` and `metadata`: of a versioned engine only."""
+        """Create a secret. Only versioned engines have `state` and `metadata`."""
         self.data = data
         self.state = state
         self.metadata = metadata
@@ -135,11 +137,11 @@ class Secret:
 
 
 def read_metadata(text: bytes) -> SecretMetadata | None:
-    """The metadata in a decrypted record below `metadata/`. None for other data."""
+    """Parse a decrypted record below `metadata/`. Return None if it has another format."""
     try:
         fields = read_message(text)
         name = bytes_field(fields, 1).decode()
-        versions = [_read_state(read_message(each)) for each in _messages(fields, 2)]
+        versions = [_read_state(read_message(entry)) for entry in _messages(fields, 2)]
         custom = {
             bytes_field(pair, 1).decode(): bytes_field(pair, 2).decode()
             for pair in map(read_message, _messages(fields, 10))
@@ -149,11 +151,11 @@ def read_metadata(text: bytes) -> SecretMetadata | None:
         return None
     if not name:
         return None
-    in_order = tuple(sorted(versions, key=lambda state: state.version))
+    sorted_versions = tuple(sorted(versions, key=lambda state: state.version))
     return SecretMetadata(
         name=name,
         current=number_field(fields, 3),
-        versions=in_order,
+        versions=sorted_versions,
         custom=custom,
         max_versions=number_field(fields, 7),
         cas_required=bool(number_field(fields, 8)),
@@ -164,13 +166,13 @@ def read_metadata(text: bytes) -> SecretMetadata | None:
 
 
 def version_path(salt: bytes, name: str, version: int) -> bytes:
-    """The storage path of this version of a secret, below the engine's folder."""
+    """Return the storage path of a secret's version, relative to the engine's folder."""
     digest = hashlib.sha256(salt + f"{name}|{version}".encode()).hexdigest()
     return VERSIONS + f"{digest[:3]}/{digest[3:]}".encode()
 
 
 def read_version(text: bytes) -> dict[str, Any] | None:
-    """The value in a decrypted record below `versions/`. None for other data."""
+    """Parse the value in a decrypted record below `versions/`. Return None if it has another format."""
     try:
         return read_data(bytes_field(read_message(text), 1))
     except NotProtobufError:
@@ -178,7 +180,7 @@ def read_version(text: bytes) -> dict[str, Any] | None:
 
 
 def read_data(text: bytes) -> dict[str, Any] | None:
-    """The fields of a secret, from its JSON. None if it is not an object."""
+    """Parse a JSON object, such as a secret's fields. Return None for anything else."""
     try:
         return _FIELDS.decode(text)
     except (ValueError, RecursionError):
@@ -186,7 +188,7 @@ def read_data(text: bytes) -> dict[str, Any] | None:
 
 
 def _read_state(pair: Fields) -> VersionState:
-    """An entry of the map of versions {1: number, 2: {1: created, 2: deleted, 3: destroyed}}."""
+    """Parse an entry of the version map {1: number, 2: {1: created, 2: deleted, 3: destroyed}}."""
     state = read_message(bytes_field(pair, 2))
     return VersionState(
         version=number_field(pair, 1),
@@ -197,9 +199,10 @@ def _read_state(pair: Fields) -> VersionState:
 
 
 def _read_time(text: bytes) -> str:
-    """A protobuf timestamp as Go prints it: RFC 3339 with nanoseconds, without zeros at the end."""
+    """Format a protobuf timestamp as Go does: RFC 3339 with nanoseconds, without trailing zeros."""
     fields = read_message(text)
-    seconds, nanoseconds = number_field(fields, 1), number_field(fields, 2)
+    seconds = number_field(fields, 1)
+    nanoseconds = number_field(fields, 2)
     if not seconds:
         return ""
     try:
@@ -223,29 +226,34 @@ class _Archive(msgspec.Struct):
 
 
 def read_name_key(text: bytes) -> bytes | None:
-    """The key in the decrypted record `NAME_KEYS`. None for other data, and if the engine has several."""
+    """Return the key in the decrypted `NAME_KEYS` record, or None unless it holds exactly one."""
     try:
-        keys = [each.key for each in msgspec.json.decode(text, type=_Archive).keys if each.key]
+        keys = [entry.key for entry in msgspec.json.decode(text, type=_Archive).keys if entry.key]
     except (ValueError, RecursionError):
         return None
     return keys[0] if len(keys) == 1 else None
 
 
 def metadata_path(aes: AesGcm, key: bytes, folder: bytes, name: str) -> bytes:
-    """The storage path of a name's metadata in the engine with this folder. Names below it begin with it."""
-    context, parts = folder.split(b"/")[-2] + b"/" + METADATA[:-1], []
-    secret = hmac.digest(bytes(KEY_SIZE), key, "sha256")  # HKDF (RFC 5869), for two keys
+    """Return the storage path of a secret's metadata in the engine at `folder`.
+
+    The path is also a prefix of the paths of all secrets below `name`.
+    """
+    context = folder.split(b"/")[-2] + b"/" + METADATA[:-1]
+    parts = []
+    pseudorandom_key = hmac.digest(bytes(KEY_SIZE), key, "sha256")  # HKDF (RFC 5869), for two keys
     for part in name.encode().split(b"/"):
-        first = hmac.digest(secret, context + b"\1", "sha256")
-        second = hmac.digest(secret, first + context + b"\2", "sha256")
-        sealed = aes.encrypt(first, hmac.digest(second, part, "sha256")[:NONCE_SIZE], part)
-        parts.append(_base62(b"1:" + b64encode(sealed)))
+        encryption_key = hmac.digest(pseudorandom_key, context + b"\1", "sha256")
+        nonce_key = hmac.digest(pseudorandom_key, encryption_key + context + b"\2", "sha256")
+        ciphertext = aes.encrypt(encryption_key, hmac.digest(nonce_key, part, "sha256")[:NONCE_SIZE], part)
+        parts.append(_base62(b"1:" + b64encode(ciphertext)))
         context += b"/" + part
     return folder + METADATA + b"/".join(parts)
 
 
 def _base62(data: bytes) -> bytes:
-    number, digits = int.from_bytes(data, "big"), bytearray()
+    number = int.from_bytes(data, "big")
+    digits = bytearray()
     while number:
         number, digit = divmod(number, len(_DIGITS))
         digits.append(_DIGITS[digit])

@@ -13,7 +13,7 @@ from bao_backup.core.secrets.item import Item, differing
 from bao_backup.core.secrets.plan import Found, Presence
 
 _LIFETIME = "delete_version_after"
-#: What resets each setting.
+#: The value that resets each setting.
 _DEFAULTS: dict[str, Any] = {
     "custom_metadata": {},
     "max_versions": 0,
@@ -24,7 +24,7 @@ _DEFAULTS: dict[str, Any] = {
 #: A part of a duration as Go prints it. The engine keeps whole seconds.
 _DURATION = re.compile(r"(\d+)([hms])")
 _SECONDS = {"h": 3600, "m": 60, "s": 1}
-#: The versions that a secret keeps if neither it nor its engine sets a limit.
+#: The number of versions that a secret keeps if neither it nor its engine sets a limit.
 _DEFAULT_LIMIT = 10
 
 
@@ -32,7 +32,7 @@ class EngineConfig(msgspec.Struct):
     """The settings of an engine, as the API returns them."""
 
     max_versions: int
-    #: A negative one forbids lifetimes.
+    #: A negative duration disables automatic deletion.
     delete_version_after: str = ""
 
 
@@ -58,10 +58,10 @@ class ServerMetadata(msgspec.Struct):
 
     @property
     def settings(self) -> dict[str, Any]:
-        """In the form of `Item.settings`."""
-        found = {name: getattr(self, name) for name in _DEFAULTS}
-        found[_LIFETIME] = _seconds(self.delete_version_after)
-        return {name: value for name, value in found.items() if value}
+        """The non-default settings, in the format of `Item.settings`."""
+        settings = {name: getattr(self, name) for name in _DEFAULTS}
+        settings[_LIFETIME] = _seconds(self.delete_version_after)
+        return {name: value for name, value in settings.items() if value}
 
     @property
     def written(self) -> str:
@@ -70,7 +70,7 @@ class ServerMetadata(msgspec.Struct):
 
     @property
     def deletion(self) -> str:
-        """How the current version has ended, or when it will. Empty if it stays."""
+        """Whether the current version is destroyed, or as of when it is deleted, as text. Else empty."""
         if self._current.destroyed:
             return "destroyed"
         return f"deleted as of {self._current.deletion_time}" if self._current.deletion_time else ""
@@ -78,7 +78,7 @@ class ServerMetadata(msgspec.Struct):
     @property
     def recoverable(self) -> list[int]:
         """The sorted numbers of the versions that have a value, deleted ones included."""
-        return sorted(number for number, each in (self.versions or {}).items() if not each.destroyed)
+        return sorted(number for number, version in (self.versions or {}).items() if not version.destroyed)
 
     @property
     def _current(self) -> _Version:
@@ -86,7 +86,7 @@ class ServerMetadata(msgspec.Struct):
 
 
 class Held(Enum):
-    """The current version at the server."""
+    """How the server's current version compares with the backup's value."""
 
     #: There is none, or it is deleted or destroyed.
     NOTHING = auto()
@@ -95,7 +95,7 @@ class Held(Enum):
 
 
 class Write(NamedTuple):
-    """One request."""
+    """One write request to a KV version 2 engine."""
 
     #: "data" or "metadata".
     part: str
@@ -105,74 +105,87 @@ class Write(NamedTuple):
 def compare(
     item: Item, metadata: ServerMetadata | None, held: Held, engine: EngineConfig | None, *, overwrite: bool
 ) -> Found:
-    """What the server's secret lacks. Metadata that somebody has set is replaced only with `overwrite`.
+    """Compare an item with the server's secret, and work out what a write would change.
 
-    `engine` is None if its settings are not known.
+    User-defined metadata is replaced only with `overwrite`. `engine` is None if the engine's settings are
+    unknown.
     """
-    there = metadata or ServerMetadata(0, metadata_cas_required=False)
-    ours, theirs = dict(item.settings), there.settings
-    if there.metadata_cas_required is None:
-        ours.pop("metadata_cas_required", None)
-    changed = differing(ours, theirs)
-    unfinished = _is_unfinished(item, there, held) and not theirs.keys() & changed
-    replaces = overwrite or unfinished
+    server = metadata or ServerMetadata(0, metadata_cas_required=False)
+    backup_settings = dict(item.settings)
+    server_settings = server.settings
+    if server.metadata_cas_required is None:
+        backup_settings.pop("metadata_cas_required", None)
+    changed = differing(backup_settings, server_settings)
+    unfinished = _is_unfinished(item, server, held) and not server_settings.keys() & changed
+    writes_metadata = overwrite or unfinished
     state = {
         "exists": metadata is not None,
-        "version": there.current_version,
-        "deletion": there.deletion,
-        "metadataVersion": there.current_metadata_version,
-        "settings": theirs,
+        "version": server.current_version,
+        "deletion": server.deletion,
+        "metadataVersion": server.current_metadata_version,
+        "settings": server_settings,
         "value": held is not Held.SAME,
-        "stays": there.current_version not in pushed_out(there, engine),
-        "changes": changed if replaces else [],
+        "stays": server.current_version not in pushed_out(server, engine),
+        "changes": changed if writes_metadata else [],
     }
     # A deleted value cannot be read, so only its time shows whether it is the backup's.
-    lost = held is Held.NOTHING and (not there.current_version or there.written == item.created)
-    notes, warnings, losses = [], [], []
+    lost = held is Held.NOTHING and (not server.current_version or server.written == item.created)
+    notes = []
+    warnings = []
+    losses = []
     if held is not Held.SAME:
-        notes.append(_describe_version(there, held, lost=lost))
-        warnings.append(describe_lifetime(item, _lifetime(ours if replaces else theirs, engine)))
-        losses.append(_describe_pushed_out(there, engine))
+        notes.append(_describe_version(server, held, lost=lost))
+        effective_settings = backup_settings if writes_metadata else server_settings
+        warnings.append(describe_lifetime(item, _lifetime(effective_settings, engine)))
+        losses.append(_describe_pushed_out(server, engine))
     if changed and unfinished:
         notes.append(f"{'it lacks only' if held is Held.SAME else 'with'} {', '.join(changed)}")
-    elif changed and (replaces or not lost):
+    elif changed and (writes_metadata or not lost):
         notes.append(f"different {', '.join(changed)} on the server")
-    if changed and not replaces:
+    if changed and not writes_metadata:
         warnings.append(f"the server keeps its own metadata {', '.join(changed)}; --overwrite replaces it")
-    elif replaced := [name for name in changed if name in theirs]:
+    elif replaced := [name for name in changed if name in server_settings]:
         losses.append(f"the write replaces the server's {', '.join(replaced)}")
     if lost or (changed and unfinished):
         presence = Presence.MISSING
+    elif changed or held is not Held.SAME:
+        presence = Presence.DIFFERENT
     else:
-        presence = Presence.DIFFERENT if changed or held is not Held.SAME else Presence.SAME
+        presence = Presence.SAME
     guarded = metadata is None and not changed
-    return Found(presence, state, _join(notes), _join(warnings), guarded, _join(losses))
+    return Found(
+        presence, state, note=_join(notes), warning=_join(warnings), guarded=guarded, loss=_join(losses)
+    )
 
 
 def unstored_metadata(item: Item, seen: Found, metadata: ServerMetadata) -> list[str]:
-    """The names of the metadata that was written after `seen`, and that the server has otherwise."""
+    """Return the names of the metadata fields that were written, but still differ on the server."""
     written = {*seen.state["changes"]}
-    if metadata.metadata_cas_required is None:  # the plan has said that Vault drops it
+    if metadata.metadata_cas_required is None:  # the plan has warned that Vault drops it
         written.discard("metadata_cas_required")
     return [name for name in differing(item.settings, metadata.settings) if name in written]
 
 
 def pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> list[int]:
-    """The recoverable versions that one more version destroys. Without `engine`: at worst."""
+    """Return the recoverable versions that writing one more version would destroy.
+
+    If `engine` is None, assume the worst case.
+    """
     # Servers take the higher of the two limits.
     limit = max(there.max_versions, engine.max_versions if engine else 1) or _DEFAULT_LIMIT
     return [number for number in there.recoverable if number <= there.current_version + 1 - limit]
 
 
 def describe_lifetime(item: Item, seconds: int) -> str:
-    """How the restored value ends otherwise than the backup's. It gets a lifetime of `seconds`; 0: none."""
+    """Describe how the restored value's lifetime (`seconds`, 0 for none) differs from the backup's."""
     if not (seconds or item.ends):
         return ""
-    new = f"is deleted {seconds} s after the write" if seconds else "has no deletion time"
-    return f"the restored value {new}; deletion time in the backup: {item.ends or 'none'}"
+    deletion = f"is deleted {seconds} s after the write" if seconds else "has no deletion time"
+    return f"the restored value {deletion}; deletion time in the backup: {item.ends or 'none'}"
 
 
 def _describe_version(there: ServerMetadata, held: Held, *, lost: bool) -> str:
+    """Describe the server's current version. `lost` means that it is the backup's own, but gone."""
     number = there.current_version
     if not number:
         return ""
@@ -180,30 +193,29 @@ def _describe_version(there: ServerMetadata, held: Held, *, lost: bool) -> str:
         return f"version {number} on the server has a different value"
     state = "deleted" if number in there.recoverable else "destroyed"
     undo = f": kv undelete -versions={number} restores it" if state == "deleted" else ""
-    return (
-        f"version {number} on the server is {'' if lost else 'not the one in the backup, and '}{state}{undo}"
-    )
+    mismatch = "" if lost else "not the one in the backup, and "
+    return f"version {number} on the server is {mismatch}{state}{undo}"
 
 
 def _describe_pushed_out(there: ServerMetadata, engine: EngineConfig | None) -> str:
     numbers = pushed_out(there, engine)
     if not numbers:
         return ""
-    which = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
+    versions = f"version {numbers[0]}" if len(numbers) == 1 else f"versions {numbers[0]} to {numbers[-1]}"
     if engine is None:
         return (
-            f"the write may destroy {which}: the token is not allowed to read max_versions in the engine's "
-            "config"
+            f"the write may destroy {versions}: the token is not allowed to read max_versions in the "
+            "engine's config"
         )
-    return f"the write destroys {which} (max_versions)"
+    return f"the write destroys {versions} (max_versions)"
 
 
 def _lifetime(settings: dict[str, Any], engine: EngineConfig | None) -> int:
-    """The seconds that a new version lives: the shorter of the secret's and the engine's. 0: for ever."""
-    of_engine = engine.delete_version_after if engine else ""
-    if of_engine.startswith("-"):
+    """Return a new version's lifetime in seconds: the shorter of the secret's and the engine's, or 0."""
+    engine_lifetime = engine.delete_version_after if engine else ""
+    if engine_lifetime.startswith("-"):
         return 0
-    return min(filter(None, (settings.get(_LIFETIME, 0), _seconds(of_engine))), default=0)
+    return min(filter(None, (settings.get(_LIFETIME, 0), _seconds(engine_lifetime))), default=0)
 
 
 def _seconds(duration: str) -> int:
@@ -215,20 +227,26 @@ def _join(notes: Sequence[str]) -> str:
 
 
 def _is_unfinished(item: Item, there: ServerMetadata, held: Held) -> bool:
-    """Whether the secret is new, or was written anew with the backup's value and not touched since."""
-    anew = there.current_version == 1 and there.written != item.created
-    return not there.current_version or (held is Held.SAME and anew and there.updated_time == there.written)
+    """Return whether the server's secret has no version yet, or looks like an interrupted restore.
+
+    That is the case if it was recreated with the backup's value and has not been modified since.
+    """
+    recreated = there.current_version == 1 and there.written != item.created
+    return not there.current_version or (
+        held is Held.SAME and recreated and there.updated_time == there.written
+    )
 
 
 def writes_of(item: Item, found: Found) -> list[Write]:
-    """The requests for one secret, in order.
+    """Return the write requests for one secret, in order.
 
     The value comes before the metadata: its check-and-set then protects both, and a lower `max_versions`
     destroys no version. Only the lifetime comes first, because a version gets it when it is written.
     """
     state = found.state
     changes = {name: item.settings.get(name, _DEFAULTS[name]) for name in state["changes"]}
-    revision, writes = state["metadataVersion"], []
+    revision = state["metadataVersion"]
+    writes = []
     if state["value"]:
         if _LIFETIME in changes:
             writes.append(Write("metadata", {_LIFETIME: changes.pop(_LIFETIME), "metadata_cas": revision}))

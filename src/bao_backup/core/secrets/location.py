@@ -1,4 +1,4 @@
-"""Where a restore writes: at the path that the backup has, or at another one."""
+"""Resolves where a restore writes: at the backup's own path, or at the path given with `--into`."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from bao_backup.core.errors.keys import SecretNotInBackupError
 class Place(NamedTuple):
     """A folder in a server, or one item in it. All paths begin at the root namespace."""
 
-    #: The namespace that is asked for the engine. The path may go on through namespaces below it.
+    #: The namespace in which the engine is looked up. The path may continue through child namespaces.
     namespace: str
-    #: With a slash at its end.
+    #: Ends with a slash.
     folder: str
     #: Empty for the whole folder.
     name: str = ""
     #: The engine that it must be in. Empty: any KV engine.
     engine: str = ""
-    #: What to do if the engine is not there.
+    #: The hint to show if the engine does not exist.
     hint: str = ""
     #: The KV version of the backup's engine.
     version: int = 1
@@ -32,19 +32,19 @@ class Place(NamedTuple):
 
     @property
     def policies(self) -> str:
-        """The path of the policies that it is among. Empty for secrets."""
+        """The path of the namespace's policies if this is a policy location. Empty for secrets."""
         return self.engine if self.engine.endswith(POLICIES) else ""
 
 
 def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namespace: str = "") -> Place:
-    """The place for a secret or a folder of the backup. Raises ConfigurationError.
+    """Return the location to restore a secret or a folder to. Raises ConfigurationError.
 
     Args:
         mount: its engine in the backup.
         name: its path in that engine.
         recursive: whether it is a folder.
         into: another path. It is relative to `namespace`, unless it begins with a slash. For one secret, a
-            slash at its end keeps the secret's name.
+            trailing slash keeps the secret's name.
         namespace: the selected namespace.
     """
     if not recursive and (not name or name.endswith("/")):
@@ -53,25 +53,28 @@ def place_of(mount: Mount, name: str, *, recursive: bool, into: str = "", namesp
         )
     if into:
         namespace = "" if into.startswith("/") else namespace
-        path, engine = namespace + into.removeprefix("/"), ""
+        path = namespace + into.removeprefix("/")
+        engine = ""
         _check(into)
         if path.endswith("/") and not recursive:
             path += name.rpartition("/")[2]
         hint = "check the --into path, or create the engine with bao secrets enable"
     else:
-        namespace, path, engine = mount.namespace, mount.full_path + name, mount.full_path
+        namespace = mount.namespace
+        path = mount.full_path + name
+        engine = mount.full_path
         hint = "if it has moved, use --into; if it was disabled by accident, use --enable"
     if recursive:
         path = path.removesuffix("/") + "/"
     if mount.is_policies:
-        before, found, rest = f"/{path}".partition(f"/{POLICIES}")
-        if not found:
+        prefix, separator, policy_name = f"/{path}".partition(f"/{POLICIES}")
+        if not separator:
             why = f"a policy can only be restored under {POLICIES}"
             raise ConfigurationError(f"restore into {into}", why, hint=f"use --into {POLICIES}NAME")
-        engine = f"{before}/{POLICIES}"[1:]
-        path = engine + rest.lower()  # as servers do
-    folder, slash, last = path.rpartition("/")
-    return Place(namespace, folder + slash, last, engine, hint, mount.version)
+        engine = f"{prefix}/{POLICIES}"[1:]
+        path = engine + policy_name.lower()  # as servers do
+    folder, slash, basename = path.rpartition("/")
+    return Place(namespace, folder + slash, basename, engine, hint, mount.version)
 
 
 def _check(into: str) -> None:

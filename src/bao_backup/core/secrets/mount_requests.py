@@ -1,6 +1,6 @@
-"""Turns the stored entry of an engine or auth method into the requests that enable it again.
+"""Builds the requests that recreate a namespace, engine or auth method from its stored entry.
 
-Compares a mount at the server with the request that enables it.
+Also compares the tuning of an existing mount with the backup's.
 """
 
 from __future__ import annotations
@@ -29,31 +29,37 @@ _NEW_METHOD = "its tokens stay revoked, and it gets a new accessor"
 _NANO = 10**9
 
 LIFETIMES = ("default_lease_ttl", "max_lease_ttl")
-#: Tuning that only Vault knows -> the value that it has while nobody sets it.
+#: Vault-only tuning fields -> their default values.
 _DEFAULTS: Mapping[str, Any] = {"identity_token_key": "default"}
 #: Servers take these under another name, and return them as the type.
 _ALIASES = ("type", "plugin_name")
 
 
 def mount_item(mount: Mount, entry: Mapping[str, Any]) -> Item:
-    """The item that enables a mount. Its name is the path of that call."""
+    """Return the item that enables a mount. Its name is the API path of that request."""
     config = {name: value for name, value in entry["config"].items() if value and name != _LOCKOUT}
     config |= {name: f"{value // _NANO}s" for name, value in mount.lifetimes}
     if "token_type" in config:
         config["token_type"] = _TOKEN_TYPES.get(config["token_type"], config["token_type"])
     body = {name: value for name, value in entry.items() if value} | {"type": mount.type, "config": config}
-    what = (
+    summary = (
         f"enables the {mount.type} {'auth method' if is_auth(mount) else 'engine'} with its original tuning"
     )
-    lost = _NEW_METHOD if is_auth(mount) else "" if mount.is_kv else "earlier leases are not restored"
-    note = "; ".join(filter(None, (what, lost)))
+    if is_auth(mount):
+        caveat = _NEW_METHOD
+    elif mount.is_kv:
+        caveat = ""
+    else:
+        caveat = "earlier leases are not restored"
+    note = "; ".join(filter(None, (summary, caveat)))
     return Item(mount_call(mount), body, note=note, stage=Stage.MOUNT, guards=mount.full_path)
 
 
 def other_lifetimes(mount: Mount, path: str, config: Mapping[str, Any]) -> Iterator[str]:
-    """A warning for each tuned lifetime that the server's mount at `path` has otherwise in its `config`."""
+    """Yield a warning for each TTL of `mount` that differs in the `config` of the server's mount."""
     for name, value in mount.lifetimes:
-        if (seconds := value // _NANO) != config.get(name, seconds):
+        seconds = value // _NANO
+        if seconds != config.get(name, seconds):
             yield (
                 f"warning: {path} lacks the backup's tuning {name}={seconds}s, so what it issues may have a "
                 "different lifetime; tune it yourself: a restore never tunes an existing mount"
@@ -61,7 +67,10 @@ def other_lifetimes(mount: Mount, path: str, config: Mapping[str, Any]) -> Itera
 
 
 def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
-    """The lockout of an auth method, which only a later call can set. None if it has the server's."""
+    """Return the item that sets an auth method's user lockout, or None if it uses the server's default.
+
+    The lockout can only be set by tuning the method after it is enabled.
+    """
     stored = entry["config"].get(_LOCKOUT)
     if not stored:
         return None
@@ -70,35 +79,41 @@ def lockout_item(mount: Mount, entry: Mapping[str, Any]) -> Item | None:
         check_known(stored, _LOCKOUT_FIELDS)
     except UnknownFieldsError as error:
         return replace(unknown_form(path, error), stage=Stage.RESTRICTION, guards=mount.full_path)
-    fields = {new: stored[old] for old, new in _LOCKOUT_FIELDS.items() if old in stored}
+    fields = {
+        api_name: stored[stored_name]
+        for stored_name, api_name in _LOCKOUT_FIELDS.items()
+        if stored_name in stored
+    }
     fields = {name: value // _NANO if name.endswith("duration") else value for name, value in fields.items()}
     return Item(path, fields, stage=Stage.RESTRICTION, guards=mount.full_path)
 
 
 def mount_call(mount: Mount) -> str:
-    """The path that enables a mount, with its namespace."""
+    """Return the API path that enables a mount, including its namespace."""
     return f"{mount.namespace}sys/{'' if is_auth(mount) else 'mounts/'}{mount.path[:-1]}"
 
 
 def namespace_item(path: str, metadata: Mapping[str, str]) -> Item:
-    """The item that creates a namespace, such as "team/a/". Parents come first."""
+    """Return the item that creates a namespace, such as "team/a/". Parents get an earlier stage."""
     parent, slash, name = path[:-1].rpartition("/")
     note = (
         "creates the namespace; its tokens, token roles, leases, entities, groups and MFA rules are not "
         "restored"
     )
-    body, depth = {"custom_metadata": dict(metadata)}, min(path.count("/"), Stage.MOUNT - 1)
+    body = {"custom_metadata": dict(metadata)}
+    depth = min(path.count("/"), Stage.MOUNT - 1)
     return Item(f"{parent}{slash}sys/namespaces/{name}", body, note=note, stage=depth, guards=path)
 
 
 def other_tuning(request: Mapping[str, Any], entry: Mapping[str, Any]) -> list[str]:
-    """The sorted names of what the request sets, and the server's entry in its table has otherwise."""
+    """Return the sorted names of the request's settings that differ in the server's mount table entry."""
     wanted = _flat(request)
     wanted |= {name: int(wanted[name].removesuffix("s")) for name in LIFETIMES if name in wanted}
     return differing_fields(wanted, _flat(entry), _DEFAULTS)
 
 
 def _flat(mount: Mapping[str, Any]) -> dict[str, Any]:
+    """Merge a mount's `config` and `options` into its top-level fields, and drop its type."""
     options = {f"options.{name}": value for name, value in (mount.get("options") or {}).items()}
     fields = {**mount, **(mount.get("config") or {}), **options}
     return {name: value for name, value in fields.items() if name not in (*_ALIASES, "config", "options")}

@@ -1,7 +1,7 @@
-"""The records of a PKI engine as the fields of its API.
+"""Converts the records of a PKI engine to the fields of its API.
 
-Each decoder returns None for an unknown form. It raises UnknownFieldsError for a field that is unknown and
-set, or for an unknown value: either may restrict.
+Each decoder returns None for an unknown format. It raises UnknownFieldsError for an unknown field that is
+set, or for an unknown value, because either may be a restriction.
 """
 
 from __future__ import annotations
@@ -15,32 +15,37 @@ from bao_backup.core.secrets.kv import read_data
 
 
 class Form(NamedTuple):
-    """The fields of one kind of record. Spaces separate names."""
+    """The fields of one kind of record. Lists of names are separated by spaces."""
 
-    #: Those that the API calls the same.
+    #: Fields with the same name in the record and in the API.
     plain: str
-    #: In the record -> in the API.
+    #: Stored name -> API name.
     renamed: Mapping[str, str] = {}
-    #: Durations, by the API's names. Records count nanoseconds.
+    #: Duration fields, by API name. Records store nanoseconds, and the API takes seconds.
     seconds: str = ""
-    #: The server's own state.
+    #: Fields with the server's internal state.
     ignored: str = ""
-    #: What a new engine returns, where that is not empty.
+    #: The non-empty values that a new engine returns.
     defaults: Mapping[str, Any] = {}
 
     def decode(self, text: bytes) -> dict[str, Any] | None:
-        """The API's fields. Those that are null are left out."""
-        record, seconds = read_data(text), self.seconds.split()
-        same = [name for name in (*self.plain.split(), *seconds) if name not in self.renamed.values()]
-        names = {name: name for name in same} | dict(self.renamed)
+        """Decode a record into the API's fields, omitting nulls."""
+        record = read_data(text)
+        duration_names = self.seconds.split()
+        unrenamed = [
+            name for name in (*self.plain.split(), *duration_names) if name not in self.renamed.values()
+        ]
+        api_names = {name: name for name in unrenamed} | dict(self.renamed)
         if not record:
             return None
-        check_known(record, {*names, *self.ignored.split()})
-        fields = {new: record[name] for name, new in names.items() if record.get(name) is not None}
-        durations = {name: fields[name] for name in seconds if name in fields}
-        if not all(isinstance(each, int) for each in durations.values()):
+        check_known(record, {*api_names, *self.ignored.split()})
+        fields = {
+            api_name: record[name] for name, api_name in api_names.items() if record.get(name) is not None
+        }
+        durations = {name: fields[name] for name in duration_names if name in fields}
+        if not all(isinstance(nanoseconds, int) for nanoseconds in durations.values()):
             return None
-        return fields | {name: each // 10**9 for name, each in durations.items()}
+        return fields | {name: nanoseconds // 10**9 for name, nanoseconds in durations.items()}
 
 
 _URLS = "issuing_certificates crl_distribution_points delta_crl_distribution_points ocsp_servers"
@@ -116,12 +121,12 @@ _ALGORITHMS = {0: "", 16: "Ed25519", 17: "MLDSA44", 18: "MLDSA65", 19: "MLDSA87"
 
 
 def role_fields(text: bytes) -> dict[str, Any] | None:
-    """A role. Its oldest forms are unknown: servers convert them when they first read the role."""
+    """Decode a role. The oldest formats are unsupported: servers convert them on the first read."""
     fields = _ROLE.decode(text)
     if fields is None or not {"ttl", "generate_lease", "require_cn"} <= fields.keys():
         return None
     try:
-        networks = [_network(each) for each in fields.get("allowed_ip_sans_cidr", ())]
+        networks = [_network(network) for network in fields.get("allowed_ip_sans_cidr", ())]
     except (KeyError, TypeError, ValueError):
         return None
     return fields | {"allowed_ip_sans_cidr": networks}
@@ -132,7 +137,7 @@ def _network(stored: Mapping[str, str]) -> str:
 
 
 def issuer_fields(text: bytes) -> dict[str, Any] | None:
-    """An issuer, with its certificate and the id of its key."""
+    """Decode an issuer, including its certificate and the ID of its key."""
     if (fields := _ISSUER.decode(text)) is None:
         return None
     try:
@@ -158,7 +163,7 @@ def issuer_fields(text: bytes) -> dict[str, Any] | None:
 
 
 def _name_of(fields: Mapping[str, Any], field: str, names: Mapping[int, str]) -> str:
-    """The API's name for the number in a field."""
+    """Return the API's name for the number stored in `field`. Raises UnknownFieldsError."""
     if (name := names.get(fields.get(field, 0))) is None:
         raise UnknownFieldsError([field])
     return name

@@ -1,6 +1,7 @@
-"""The plan of a restore: what happens to each item, and why.
+"""The plan of a secrets restore: the action for each item, and the writes that a failure holds back.
 
-Which writes must not happen, because an item that they depend on is not restored.
+A destination compares an `Item` with the server and returns a `Comparison`. `decide_action` turns both into
+an `Action`.
 """
 
 from __future__ import annotations
@@ -13,14 +14,14 @@ import msgspec
 from bao_backup.core.secrets.item import Item
 from bao_backup.core.values import Value
 
-#: Why an item is not written after all.
+#: Why a planned write is skipped.
 CONFLICT = "another client wrote to it during the restore"
-#: The loss where the server keeps no versions.
+#: The `Comparison.loss` of items for which the server keeps no versions.
 REPLACED = "the write destroys the server's value: no older version is kept"
 
 
 class Incomplete(str):
-    """Why an item is written only in part. The restore fails, but what depends on the item goes on."""
+    """Why an item was only partly written. The restore fails, but dependent items are still written."""
 
     __slots__ = ()
 
@@ -28,35 +29,35 @@ class Incomplete(str):
 class Presence(StrEnum):
     """How the server's item compares with the backup's."""
 
-    #: It is not there, or the backup's own version is deleted, or an earlier restore did not finish it.
+    #: It does not exist, or the backup's own version is deleted, or an earlier restore did not finish it.
     MISSING = "missing"
     SAME = "same"
     DIFFERENT = "different"
-    #: It differs, and is never replaced: a key, without which data is lost.
+    #: It differs, but is never replaced, because it is a key that data depends on.
     KEPT = "kept"
-    #: All that the server returns is equal, but it does not return all: a password, or a key.
+    #: Everything that the server returns is equal, but it hides a part, such as a password or a key.
     NOT_COMPARED = "not compared"
 
 
 class Found(msgspec.Struct, frozen=True, array_like=True):
-    """What a server has under an item's name. An item is written only while this stays equal."""
+    """The result of comparing an item with the server. The item is written only if this has not changed."""
 
     presence: Presence
-    #: What its destination needs for the write and to notice a change, as JSON types: versions, digests.
+    #: What the destination needs to write the item and to detect changes, as JSON types: versions, digests.
     state: dict[str, Any] = {}
-    #: For the plan, such as what differs. Never a value.
+    #: A remark for the plan, such as which fields differ. Never contains a value.
     note: str = ""
-    #: What a write would not restore of the item.
+    #: Which parts of the item a write would not restore.
     warning: str = ""
     #: Whether check-and-set notices every change that the write could undo.
     guarded: bool = False
-    #: What a write would destroy at the server. Empty if all that it has now stays recoverable.
+    #: What a write would destroy on the server. Empty if all current data stays recoverable.
     loss: str = ""
     #: Whether a write replaces what is not compared. No key is ever replaced.
     replaceable: bool = False
-    #: As that of an item.
+    #: See `Item.plan_warning`.
     plan_warning: str = ""
-    #: Whether what is kept has taken the name of the backup's item. Then every restore of it fails.
+    #: Whether a different, kept item occupies this name. If so, every restore of the backup's item fails.
     displaced: bool = False
 
 
@@ -67,7 +68,7 @@ class Right(NamedTuple):
     capability: str
 
     def __str__(self) -> str:
-        """Such as "create on secret/data/app"."""
+        """Format it like "create on secret/data/app"."""
         return f"{self.capability} on {self.path}"
 
 
@@ -76,7 +77,7 @@ class Action(StrEnum):
 
     CREATE = "create"
     OVERWRITE = "overwrite"
-    #: It differs, and stays as it is: overwriting was not asked for, or it is a key.
+    #: It differs, but is left alone: overwriting was not requested, or it is a key.
     CHANGED = "changed"
     UNCHANGED = "unchanged"
     #: The server does not return all of it, and the rest is equal.
@@ -85,7 +86,7 @@ class Action(StrEnum):
     #: It was deleted or destroyed in the backup.
     NOT_ALIVE = "not alive"
     UNREADABLE = "unreadable"
-    #: It was alive in the backup, and no restore of items can write it, or not safely.
+    #: It was alive in the backup, but `secrets restore` cannot write it, or cannot write it safely.
     LEFT_OUT = "left out"
 
     @property
@@ -98,22 +99,23 @@ class Step(Value, frozen=True, kw_only=True, omit_defaults=False):
     """One line of a plan. It holds no value."""
 
     action: Action
-    #: At the server, with namespace and engine.
+    #: The path on the server, including namespace and engine.
     path: str
     note: str = ""
 
 
 def decide(item: Item, found: Found | None, *, overwrite: bool, force: bool = False) -> Action:
-    """The action for an item of the backup. The server is not asked about one that is absent.
+    """Return the action for an item. `comparison` is None for an absent item, which is not looked up.
 
-    `force` also overwrites one that is not compared, if it is named alone: in bulk, that might undo a
-    rotation.
+    `force` also overwrites an item that cannot be compared, but only if it was requested by name. In bulk,
+    that might undo a rotation.
     """
     action = _decide(item, found, overwrite=overwrite, force=force)
     return Action.LEFT_OUT if item.withheld and action.writes else action
 
 
 def _decide(item: Item, found: Found | None, *, overwrite: bool, force: bool) -> Action:
+    """Return the action for an item, ignoring `Item.withheld`."""
     if item.left_out:
         return Action.LEFT_OUT
     if item.absent or found is None:
@@ -129,16 +131,16 @@ def _decide(item: Item, found: Found | None, *, overwrite: bool, force: bool) ->
 
 
 class Failures:
-    """The items that are not restored. Paths are those at the server."""
+    """Tracks the items that were not restored, by server path, to hold back those that depend on them."""
 
     def __init__(self) -> None:
-        #: The path of such an item, or of a folder above it -> the path of the first cause.
+        #: The path of a failed item, or of a folder above it -> the path of the root cause.
         self._causes: dict[str, str] = {}
-        #: What such an item guards -> its stage, and the path of the first cause.
+        #: The name prefix that a failed item guards -> its stage, and the path of the root cause.
         self._guards: dict[str, tuple[int, str]] = {}
 
     def add(self, item: Item, path: str, cause: str = "") -> None:
-        """Record that an item is not restored. One that was held back has the `cause` of that."""
+        """Record that an item was not restored. If it was held back, `cause` is the path of its blocker."""
         cause = cause or path
         folders = (path[: end + 1] for end, character in enumerate(path) if character == "/")
         for needed in (path, *folders):
@@ -148,8 +150,8 @@ class Failures:
             self._guards[item.guards] = (item.stage, cause)
 
     def holding_back(self, item: Item) -> str:
-        """The path of the item for whose lack this one must not be written. Empty if there is none."""
-        for guarded, (stage, cause) in self._guards.items():
-            if item.stage > stage and item.name.startswith(guarded):
+        """Return the path of the failed item that blocks writing `item`, or "" if there is none."""
+        for prefix, (stage, cause) in self._guards.items():
+            if item.stage > stage and item.name.startswith(prefix):
                 return cause
         return next((self._causes[path] for path in item.needs if path in self._causes), "")

@@ -1,6 +1,7 @@
-"""ACL policies, from their opened records and from the API (`vault/policy_store.go`).
+"""Parses ACL policies, and detects whether one restricts what others grant.
 
-Tells whether an ACL policy takes anything away from a token (openbao.org/docs/concepts/policies).
+Policies come from decrypted records (`vault/policy_store.go`) or from the API. The matching rules follow
+openbao.org/docs/concepts/policies.
 """
 
 from __future__ import annotations
@@ -14,14 +15,14 @@ from bao_backup.core.secrets.kv import read_data
 
 #: The server stores these policies, but its API neither lists nor changes them.
 INTERNAL_POLICIES = frozenset({"response-wrapping", "control-group"})
-#: What OpenBao keeps beside the rules: the name in the record -> the name in the API.
+#: The options that OpenBao stores with the rules: stored name -> API name.
 _OPTIONS = {
     "CASRequired": "cas_required",
     "Expiration": "expiration",
     "AllowWildcardsInIdentityTemplates": "allow_wildcards_in_identity_templates",
     "AllowSlashesInIdentityTemplates": "allow_slashes_in_identity_templates",
 }
-#: What a server derives from each write.
+#: Fields that a server computes on each write.
 _DERIVED = ("Version", "DataVersion", "Modified", "Templated")
 #: Go's zero time.
 _NEVER = "0001-01-01T00:00:00Z"
@@ -56,15 +57,15 @@ _LIMITS = frozenset(
 
 
 def read_policy(text: bytes) -> dict[str, Any] | None:
-    """The fields of a policy in a decrypted record, as `policy_fields` gives them. None for other data.
+    """Parse a decrypted policy record into the format of `policy_fields`, or return None.
 
     Unknown fields that are set keep their stored names.
     """
     record = read_data(text)
     if record is None or not isinstance(record.get("Raw"), str):
         return None
-    known = {"policy": record["Raw"]} | {name: record.get(key) for key, name in _OPTIONS.items()}
-    return policy_fields(known) | unknown_fields(record, ("Raw", *_OPTIONS, *_DERIVED))
+    api_fields = {"policy": record["Raw"]} | {name: record.get(key) for key, name in _OPTIONS.items()}
+    return policy_fields(api_fields) | unknown_fields(record, ("Raw", *_OPTIONS, *_DERIVED))
 
 
 def check_policy(fields: Mapping[str, Any]) -> None:
@@ -73,7 +74,7 @@ def check_policy(fields: Mapping[str, Any]) -> None:
 
 
 def policy_fields(answer: Mapping[str, Any]) -> dict[str, Any]:
-    """The rules of a policy that the API returned, and its options that are set."""
+    """Extract the rules and the set options of a policy from an API response."""
     options = {
         name: answer[name] for name in _OPTIONS.values() if answer.get(name) not in (None, False, _NEVER)
     }
@@ -90,8 +91,9 @@ class Rule(NamedTuple):
 
 
 def parse_rules(policy: str) -> list[Rule]:
-    """The rules of a policy that a server has accepted."""
+    """Parse the `path` blocks of a policy in HCL or JSON. A server must have accepted its syntax."""
     rules = []
+    # A stack of the open blocks, each with its label and the words read in it so far.
     blocks: list[tuple[str, list[str]]] = [("", [])]
     for token in _TOKEN.finditer(policy):
         string, word, brace = token.groups()
@@ -99,7 +101,8 @@ def parse_rules(policy: str) -> list[Rule]:
         if brace == "{":
             blocks.append((words[-1] if words else "", []))
         elif brace and len(blocks) > 1:
-            label, keys = blocks.pop()[0], {word.lower() for word in words}
+            label = blocks.pop()[0]
+            keys = {word.lower() for word in words}
             if keys & {"capabilities", "policy"}:
                 levels = (_LEVELS[level] for level in _LEVELS if "policy" in keys and level in keys)
                 granted = _CAPABILITIES.intersection(keys).union(*levels)
@@ -110,46 +113,52 @@ def parse_rules(policy: str) -> list[Rule]:
 
 
 def restricting(rules: Collection[Rule], others: Collection[Rule]) -> Iterator[Rule]:
-    """The rules that take away something that `others` may allow.
+    """Yield the rules that deny or limit something that `others` may allow.
 
-    Only the most specific path counts in a request, so a narrow grant also hides a wide one.
+    Only the most specific path applies to a request, so a narrow grant also shadows a wider one.
     """
     for rule in rules:
-        kept = rule.capabilities.union(*(other.capabilities for other in others if other.path == rule.path))
+        effective = rule.capabilities.union(
+            *(other.capabilities for other in others if other.path == rule.path)
+        )
         if rule.limits or any(
-            other.capabilities - kept and _hides(rule.path, other.path) for other in others
+            other.capabilities - effective and _hides(rule.path, other.path) for other in others
         ):
             yield rule
 
 
 def narrows(rules: Collection[Rule], others: Collection[Rule]) -> bool:
-    """As `restricting`, but a limit counts only on a path that `others` grant."""
+    """Return whether any of the `restricting_rules` overlaps a path that `others` grant."""
     granted = [_pattern(other.path) for other in others if other.capabilities]
     return any(_overlap(_pattern(rule.path), path) for rule in restricting(rules, others) for path in granted)
 
 
 def _hides(narrow: str, wide: str) -> bool:
+    """Return whether the path `narrow` overlaps `wide` and takes priority over it."""
     return _overlap(_pattern(narrow), _pattern(wide)) and _priority(narrow) > _priority(wide)
 
 
 def _priority(path: str) -> tuple[int, bool, int, int]:
+    """Return a sort key that is higher for a more specific policy path."""
     wildcard = _WILDCARD.search(path)
-    first = wildcard.start() if wildcard and wildcard.group() else 1 << 20
-    return first, not path.endswith("*"), -path.count("+"), len(path)
+    first_wildcard = wildcard.start() if wildcard and wildcard.group() else 1 << 20
+    return first_wildcard, not path.endswith("*"), -path.count("+"), len(path)
 
 
 def _pattern(path: str) -> list[str]:
+    """Split a policy path into segments, treating a templated segment as the wildcard "+"."""
     return [
         "+" if _TEMPLATE.search(segment) and "*" not in segment else segment for segment in path.split("/")
     ]
 
 
 def _overlap(left: list[str], right: list[str]) -> bool:
-    """Whether some request matches both patterns."""
-    for ours, theirs in zip(left, right, strict=False):
-        if ours.endswith("*") or theirs.endswith("*"):
-            short, long = sorted((_TEMPLATE.split(text)[0].rstrip("*+") for text in (ours, theirs)), key=len)
-            return long.startswith(short)
-        if ours != theirs and "+" not in (ours, theirs):
+    """Return whether some request matches both patterns."""
+    for left_segment, right_segment in zip(left, right, strict=False):
+        if left_segment.endswith("*") or right_segment.endswith("*"):
+            prefixes = (_TEMPLATE.split(segment)[0].rstrip("*+") for segment in (left_segment, right_segment))
+            shorter, longer = sorted(prefixes, key=len)
+            return longer.startswith(shorter)
+        if left_segment != right_segment and "+" not in (left_segment, right_segment):
             return False
     return len(left) == len(right)

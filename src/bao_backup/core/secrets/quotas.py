@@ -1,4 +1,4 @@
-"""The quotas that a server deletes with a mount or a namespace, from their records (`vault/quotas`)."""
+"""Parses the records of quotas (`vault/quotas`), which a server deletes with their mount or namespace."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from bao_backup.core.secrets.fields import is_set
 from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv import read_data
 
-#: Their path in storage and in the API, always in the root namespace.
+#: The path of quotas in storage and in the API, always in the root namespace.
 QUOTAS = "sys/quotas/"
 _DURATIONS = ("interval", "block_interval")
 _NOT_SENT = ("id", "type", "name", "namespace_path", "mount_path", "path_suffix")
@@ -25,21 +25,22 @@ class Quota(NamedTuple):
 
 
 def read_quota(path: str, text: bytes) -> Quota | None:
-    """The quota in a record. None for any other record, and for a quota of the whole server."""
+    """Parse a quota record. Return None for any other record, and for a server-wide quota."""
     record = read_data(text) or {}
-    namespace, suffix = record.get("namespace_path") or "", record.get("path_suffix") or ""
+    namespace = record.get("namespace_path") or ""
+    suffix = record.get("path_suffix") or ""
     scope = ("" if namespace == "root" else namespace) + (record.get("mount_path") or "")
     if not scope:
         return None
     fields = {name: value for name, value in record.items() if name not in _NOT_SENT and is_set(value)}
     fields |= {name: fields[name] // _NANO for name in _DURATIONS if name in fields}
     # A quota that would slow down or block the restore's own requests comes last.
-    of_logins = record.get("role") or ("auth/" in scope and suffix.startswith("login"))
+    limits_only_logins = record.get("role") or ("auth/" in scope and suffix.startswith("login"))
     item = Item(
         path,
         fields | {"path": scope + suffix},
         note=f"the quota on {scope}{suffix}",
-        stage=Stage.BASIS if of_logins else Stage.LAST,
+        stage=Stage.BASIS if limits_only_logins else Stage.LAST,
         blocks=False,
     )
     return Quota(scope, item)

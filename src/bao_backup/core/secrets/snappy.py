@@ -1,6 +1,6 @@
 """Decompresses Snappy's framing format, in which servers store entities and groups.
 
-https://github.com/google/snappy/blob/main/framing_format.txt, and format_description.txt beside it.
+https://github.com/google/snappy/blob/main/framing_format.txt, and format_description.txt next to it.
 Checksums are not verified: the barrier has authenticated the record.
 """
 
@@ -8,8 +8,10 @@ from __future__ import annotations
 
 #: The canary of `sdk/helper/compressutil`, and the stream identifier.
 _START = b"S\xff\x06\x00\x00sNaPpY"
-_COMPRESSED, _UNCOMPRESSED = 0, 1
-_HEADER_BYTES = _CHECKSUM_BYTES = 4
+_COMPRESSED = 0
+_UNCOMPRESSED = 1
+_HEADER_BYTES = 4
+_CHECKSUM_BYTES = 4
 _MAX_BLOCK_BYTES = 1 << 16
 #: A literal of up to this length has its length in its tag.
 _MAX_SHORT_LITERAL = 60
@@ -19,24 +21,28 @@ def decompress_snappy(text: bytes) -> bytes:
     """Decompress a value. Returns it unchanged if it is not in that format."""
     if not text.startswith(_START):
         return text
-    blocks, position = [], len(_START)
+    blocks = []
+    position = len(_START)
     try:
         while position < len(text):
-            kind, start = text[position], position + _HEADER_BYTES
+            chunk_type = text[position]
+            start = position + _HEADER_BYTES
             end = start + int.from_bytes(text[position + 1 : start], "little")
-            if end > len(text) or kind not in (_COMPRESSED, _UNCOMPRESSED):
+            if end > len(text) or chunk_type not in (_COMPRESSED, _UNCOMPRESSED):
                 return text
-            data, position = text[start + _CHECKSUM_BYTES : end], end
-            blocks.append(_decompress_block(data) if kind == _COMPRESSED else data)
+            data = text[start + _CHECKSUM_BYTES : end]
+            position = end
+            blocks.append(_decompress_block(data) if chunk_type == _COMPRESSED else data)
     except (IndexError, ValueError):
         return text
     return b"".join(blocks)
 
 
 def _decompress_block(data: bytes) -> bytes:
-    """Raises IndexError or ValueError for a malformed block."""
-    size = position = 0
-    while True:
+    """Decompress one Snappy block. Raises IndexError or ValueError if it is malformed."""
+    size = 0
+    position = 0
+    while True:  # the uncompressed size, as a varint
         size |= (data[position] & 0x7F) << 7 * position
         position += 1
         if data[position - 1] < 0x80:
@@ -44,21 +50,24 @@ def _decompress_block(data: bytes) -> bytes:
     block = bytearray()
     while position < len(data) and len(block) < min(size, _MAX_BLOCK_BYTES):
         tag = data[position]
-        kind, length = tag & 3, (tag >> 2) + 1
-        width = (max(length - _MAX_SHORT_LITERAL, 0), 1, 2, 4)[kind]
-        number = int.from_bytes(data[position + 1 : position + 1 + width], "little")
-        position += 1 + width
+        kind = tag & 3
+        length = (tag >> 2) + 1
+        operand_bytes = (max(length - _MAX_SHORT_LITERAL, 0), 1, 2, 4)[kind]
+        operand = int.from_bytes(data[position + 1 : position + 1 + operand_bytes], "little")
+        position += 1 + operand_bytes
         if kind == 0:  # a literal
-            length = number + 1 if width else length
+            length = operand + 1 if operand_bytes else length
             block += data[position : position + length]
             position += length
             continue
+        offset = operand
         if kind == 1:  # a short copy, with the high bits of its offset in the tag
-            length, number = (tag >> 2 & 7) + 4, tag >> 5 << 8 | number
-        if not 0 < number <= len(block):
+            length = (tag >> 2 & 7) + 4
+            offset = tag >> 5 << 8 | operand
+        if not 0 < offset <= len(block):
             raise ValueError("a copy begins outside the block")
-        start = len(block) - number
-        block += (block[start : start + length] * (length // number + 1))[:length]  # it may overlap itself
+        start = len(block) - offset
+        block += (block[start : start + length] * (length // offset + 1))[:length]  # it may overlap itself
     if len(block) != size or position != len(data):
         raise ValueError("the block has another size than it says")
     return bytes(block)

@@ -1,4 +1,4 @@
-"""Turns what a backup stores of a secret or a policy into an item, and decides whether it was alive."""
+"""Converts stored secrets and policies to items, and parses the configuration of KV engines."""
 
 from __future__ import annotations
 
@@ -18,7 +18,10 @@ _NO_VALUE = "the backup has no readable value"
 def secret_item(
     name: str, fields: dict[str, Any] | None, metadata: SecretMetadata | None, taken: datetime
 ) -> Item:
-    """The current version of a secret. If it expired after the backup was `taken`, see `lifetimes`."""
+    """Return the item for the current version of a secret, as of the time the backup was `taken`.
+
+    `skip_if_expired` handles versions that expired later.
+    """
     state = metadata.find(0) if metadata else None
     if metadata and not metadata.current:
         return Item(name, absent="the backup has only its metadata")
@@ -32,48 +35,53 @@ def secret_item(
 def living_item(
     name: str, fields: dict[str, Any], metadata: SecretMetadata | None, state: VersionState | None
 ) -> Item:
-    """A version of a secret that is to be restored, even if it was deleted."""
-    settings, versions = (metadata.settings, metadata.versions) if metadata else ({}, ())
+    """Return the item that restores one version of a secret, even if that version was deleted."""
+    settings = metadata.settings if metadata else {}
+    versions = metadata.versions if metadata else ()
     notes = ["only OpenBao supports metadata_cas_required"] if "metadata_cas_required" in settings else []
-    if others := sum(each != state and not each.destroyed for each in versions):
-        notes.append(f"{count_in_words(others, 'other version')} not restored: see secrets get --version")
-    created, ends = (state.created_time, state.deletion_time) if state else ("", "")
-    # A new field may be bookkeeping that every secret has, so it must not keep the values out.
+    if other_versions := sum(version != state and not version.destroyed for version in versions):
+        notes.append(
+            f"{count_in_words(other_versions, 'other version')} not restored: see secrets get --version"
+        )
+    created = state.created_time if state else ""
+    ends = state.deletion_time if state else ""
+    # An unknown field may be bookkeeping that every secret has, so it must not block restoring the values.
     unknown = str(UnknownFieldsError(metadata.unknown)) if metadata and metadata.unknown else ""
     return Item(name, fields, settings, created, ends, note="; ".join(notes), unknown=unknown)
 
 
 def engine_config(text: bytes) -> dict[str, Any] | None:
-    """The decrypted configuration of a versioned engine, as the API returns it. None for another form."""
+    """Parse a versioned engine's decrypted configuration into the API's format, or return None."""
     try:
         fields = read_message(text)
         seconds = number_field(read_message(bytes_field(fields, 3)), 1)
     except NotProtobufError:
         return None
-    minutes = f"{seconds // 3600}h" * (seconds >= 3600) + f"{seconds // 60 % 60}m" * (seconds >= 60)
+    hours = f"{seconds // 3600}h" if seconds >= 3600 else ""
+    minutes = f"{seconds // 60 % 60}m" if seconds >= 60 else ""
     return {
         "max_versions": number_field(fields, 1),
         "cas_required": bool(number_field(fields, 2)),
-        # A negative time forbids lifetimes. It is stored in two's complement.
-        "delete_version_after": "-1s" if seconds >> 63 else f"{minutes}{seconds % 60}s",
+        # A negative duration disables automatic deletion. It is stored in two's complement.
+        "delete_version_after": "-1s" if seconds >> 63 else f"{hours}{minutes}{seconds % 60}s",
         "metadata_cas_required": bool(number_field(fields, 400)),
     }
 
 
 def check_engine_config(text: bytes) -> None:
-    """Raise UnknownFieldsError if a configuration that `engine_config` has read sets more than that."""
+    """Raise UnknownFieldsError if a configuration has fields that `parse_engine_config` ignores."""
     if unknown := read_message(text).keys() - {1, 2, 3, 400}:
         raise UnknownFieldsError([f"field {number}" for number in unknown])
 
 
 def engine_settings(text: bytes) -> str:
-    """What is set in that configuration, as `bao write` takes it."""
+    """Format the non-default settings of an engine's configuration as `bao write` arguments."""
     settings = (engine_config(text) or {}).items()
     return " ".join(f"{name}={str(value).lower()}" for name, value in settings if value and value != "0s")
 
 
 def policy_item(name: str, fields: dict[str, Any] | None, now: datetime) -> Item:
-    """A policy. One that has expired by now stays away: its rights were meant to end."""
+    """Return the item for a policy. An expired one is not restored, since its grants were meant to end."""
     if fields is None:
         return Item(name, absent=_NO_VALUE, unreadable=True)
     if "expiration" in fields and datetime.fromisoformat(fields["expiration"]) <= now:

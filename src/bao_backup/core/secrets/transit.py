@@ -1,7 +1,7 @@
-"""Translates the numbered fields of a transit key's record between Vault and OpenBao.
+"""Translates the enum fields of a transit key's record between Vault and OpenBao.
 
-`transit/restore` checks none of them: a server takes each number by its own table. The tables are those of
-`sdk/helper/keysutil/policy.go` in each product.
+`transit/restore` validates none of them: a server interprets each number by its own table. The tables come
+from `sdk/helper/keysutil/policy.go` in each product.
 """
 
 from __future__ import annotations
@@ -15,12 +15,26 @@ from bao_backup.core.products import OPENBAO, VAULT
 from bao_backup.core.snapshot.inventory import version_order
 
 _COMMON_TYPES = (
-    *("aes256-gcm96", "ecdsa-p256", "ed25519", "rsa-2048", "rsa-4096"),
-    *("chacha20-poly1305", "ecdsa-p384", "ecdsa-p521", "aes128-gcm96", "rsa-3072"),
+    "aes256-gcm96",
+    "ecdsa-p256",
+    "ed25519",
+    "rsa-2048",
+    "rsa-4096",
+    "chacha20-poly1305",
+    "ecdsa-p384",
+    "ecdsa-p521",
+    "aes128-gcm96",
+    "rsa-3072",
 )
 _ENTERPRISE_TYPES = (
-    *("aes128-cmac", "aes256-cmac", "ml-dsa", "hybrid"),
-    *("aes192-cmac", "slh-dsa", "aes128-cbc", "aes256-cbc"),
+    "aes128-cmac",
+    "aes256-cmac",
+    "ml-dsa",
+    "hybrid",
+    "aes192-cmac",
+    "slh-dsa",
+    "aes128-cbc",
+    "aes256-cbc",
 )
 MLDSA_TYPES = ("mldsa-44", "mldsa-65", "mldsa-87")
 #: Product -> stored number -> name. OpenBao removed `managed_key`, which shifted the later numbers.
@@ -34,11 +48,12 @@ _OPENBAO_SINCE = dict.fromkeys((*MLDSA_TYPES, "external-key"), "2.7.0-0")
 #: Both products number these alike.
 KDFS = {0: "hmac-sha256-counter", 1: "hkdf_sha256"}
 #: -1 and 0 leave the choice to another field. OpenBao refuses to use the versions before the current one.
-_OLD_CONVERGENT, _CONVERGENT = {1, 2}, {-1, 0, 1, 2, 3}
+_OLD_CONVERGENT = {1, 2}
+_CONVERGENT = {-1, 0, 1, 2, 3}
 
 
 class KeyVersion(msgspec.Struct):
-    """What is checked of one version of a key."""
+    """The fields of a key version that a restore checks."""
 
     time: datetime
     creation_time: int
@@ -47,12 +62,12 @@ class KeyVersion(msgspec.Struct):
 
     @property
     def created(self) -> int:
-        """In seconds since 1970. Old versions have only the number."""
+        """The creation time, in seconds since 1970. Old versions have only `creation_time`."""
         return self.creation_time or int(self.time.timestamp())
 
 
 class KeyRecord(msgspec.Struct):
-    """What is checked of a key's record, which the servers call its policy."""
+    """The fields of a key's record that a restore checks. Servers call this record the key's policy."""
 
     type: int
     keys: dict[int, KeyVersion]
@@ -78,18 +93,18 @@ class KeyRecord(msgspec.Struct):
 
     @property
     def type_name(self) -> str:
-        """As the API calls it. Empty for an unknown number."""
+        """The API's name of the key type. Empty for an unknown number."""
         return KEY_TYPES[self.product].get(self.type, "")
 
     @property
     def convergent_versions(self) -> set[int]:
-        """The schemes of convergent encryption that it and its versions name."""
+        """The convergent encryption schemes that the key and its versions use."""
         versions = {self.convergent_version, *(version.convergent_version for version in self.keys.values())}
         return versions if self.convergent_encryption else set()
 
 
 def unknown_value(key: KeyRecord) -> str:
-    """The first field with a number that is not known, such as "key type 99". Empty if there is none."""
+    """Describe the first field with an unknown number, such as "key type 99". Return "" if there is none."""
     if not key.type_name:
         return f"{key.product}'s key type {key.type}"
     if key.derived and key.kdf not in KDFS:
@@ -99,14 +114,15 @@ def unknown_value(key: KeyRecord) -> str:
 
 
 def is_portable(key: KeyRecord) -> bool:
-    """Whether every server takes the record as it is."""
+    """Return whether every server accepts the record unchanged."""
     old_scheme = key.convergent_versions & _OLD_CONVERGENT
     return key.type_name in _COMMON_TYPES and not (key.soft_deleted or old_scheme)
 
 
 def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
-    """Why a server would make something else of the key. Empty if it can hold it."""
-    name, server = key.type_name, f"{product} {version}".strip()
+    """Return why a server would reject or misinterpret the key, or "" if it supports it."""
+    name = key.type_name
+    server = f"{product} {version}".strip()
     if not product:
         return (
             f"Vault and OpenBao store {name} keys differently, and sys/health does not show which product "
@@ -122,11 +138,15 @@ def why_unsupported(key: KeyRecord, product: str, version: str) -> str:
         return f"only Vault Enterprise supports keys of type {name}; restore it there"
     if key.soft_deleted and product == VAULT:
         return "the key is soft-deleted, but Vault would let clients use it; restore it into OpenBao"
-    if product == OPENBAO != key.product and (old := key.convergent_versions & _OLD_CONVERGENT):
-        return f"OpenBao rejects version {min(old)} of convergent encryption; restore the key into Vault"
+    if product == OPENBAO and key.product != OPENBAO:
+        legacy = key.convergent_versions & _OLD_CONVERGENT
+        if legacy:
+            return (
+                f"OpenBao rejects version {min(legacy)} of convergent encryption; restore the key into Vault"
+            )
     return ""
 
 
 def type_number(name: str, product: str) -> int:
-    """The number under which a product stores a type that it has."""
-    return next(number for number, known in KEY_TYPES[product].items() if known == name)
+    """Return the number under which `product` stores a key type that it supports."""
+    return next(number for number, type_name in KEY_TYPES[product].items() if type_name == name)

@@ -1,4 +1,4 @@
-"""For `secrets restore`: what must come back with a mount that has a new accessor, though it is not in it."""
+"""Plans the aliases, MFA rules and quotas that `secrets restore` must restore with a recreated mount."""
 
 from __future__ import annotations
 
@@ -48,12 +48,12 @@ from bao_backup.ports.secrets import Destination
 _OR_ACCEPT = "or accept the risk with --allow-lost-restrictions"
 _AS_WARNED = f"as the warnings explain; fix that, {_OR_ACCEPT}"
 _WITHHELD = f"logins would lose restrictions, {_AS_WARNED}"
-#: Paths that the warning about templates names.
+#: The maximum number of paths in the warning about templates.
 _MAX_TEMPLATES = 20
 
 
 class TieOptions(NamedTuple):
-    """The options of `secrets restore` that bear on ties."""
+    """The options of `secrets restore` that affect bindings."""
 
     enable: bool
     overwrite: bool
@@ -64,16 +64,19 @@ class TiePlanner:
     """Gathers the aliases, MFA rules and quotas for the mounts of one request.
 
     Attributes:
-        folders: the destinations of its items, by the beginnings of their whole paths.
+        folders: the destinations of its items, by full path prefix.
         restores_policies: whether the request also restores the policies of its namespaces.
-        unrestricted: the first auth method whose logins lose restrictions, and what to do. Empty if there is
-            none, or if that is allowed.
+        lost_restrictions: a message about the first auth method whose logins lose restrictions. Empty if
+            there is none, or if that is allowed.
     """
 
     def __init__(
         self, session: Session, backup: Backup, mounts: Callable[[], MountCollector], options: TieOptions
     ) -> None:
-        self._session, self._backup, self._mounts, self._options = session, backup, mounts, options
+        self._session = session
+        self._backup = backup
+        self._mounts = mounts
+        self._options = options
         self._items: list[Item] = []
         #: One rule may be for several methods: its namespace and the rule -> those methods.
         self._mfa_rules: dict[tuple[str, MfaRule], list[Method]] = {}
@@ -83,18 +86,18 @@ class TiePlanner:
         self._directories: dict[tuple[str, str], ServerDirectory] = {}
 
     def items(self) -> Iterator[Item]:
-        """All that was added, named by whole paths."""
+        """Yield all items that were added, named by their full paths."""
         yield from self._items
         for (namespace, rule), methods in self._mfa_rules.items():
             yield replace(mfa_item(namespace, methods, rule), blocks=False)
 
     def add_engine(self, mount: Mount) -> None:
-        """Add the quotas of an engine, if it is not the one that the backup has."""
+        """Add the quotas of an engine if it is missing or was recreated since the backup."""
         if find_live_mount(self._session, mount.namespace, mount.full_path).accessor != mount.accessor:
             self.add_quotas(mount.full_path, needs=(mount_call(mount),))
 
     def add_quotas(self, scope: str, needs: tuple[str, ...] = ()) -> None:
-        """Add the quotas on a mount or a namespace, or warn of those that do not come back."""
+        """Add the quotas on a mount or a namespace, and warn about those that are not restored."""
         folder = QuotaFolder(self._session)
         for item in (quota.item for quota in self._quotas if quota.scope == scope):
             why = folder.why_not_restorable(item)
@@ -106,16 +109,17 @@ class TiePlanner:
                 self._warn(f"{item.note} ({item.name}) is not restored: {why}")
 
     def add_method(self, mount: Mount, roles: Sequence[Item] = (), target: Mount | None = None) -> list[Item]:
-        """Add what names the old accessor of an auth method. Returns its `roles`, which then depend on that.
+        """Add the items that refer to an auth method's old accessor. Return `roles`, which depend on them.
 
-        `target`: where the roles go, if not to the backup's path.
+        Roles are withheld if their logins would lose restrictions. `target` is the mount that receives the
+        roles, if it differs from the backup's.
         """
         target = target or mount
         roles = [self._guard_policies(role, mount, target) for role in roles]
         live = find_live_mount(self._session, target.namespace, target.full_path)
         if live.accessor == mount.accessor:
             return [*roles]
-        granting = [role.data for role in roles if role.stage == Stage.ITEM]
+        role_fields = [role.data for role in roles if role.stage == Stage.ITEM]
         method = Method(
             target.full_path,
             live.type or mount.type,
@@ -123,8 +127,8 @@ class TiePlanner:
             live.accessor,
             local=live.local,
             mismatch=self._mismatch(OpenEngine(self._backup, mount), target),
-            policies={"default"}.union(*(role.get("token_policies") or () for role in granting)),
-            role_ids={role.get(ROLE_ID, "") for role in granting} if mount.type == APPROLE else None,
+            policies={"default"}.union(*(role.get("token_policies") or () for role in role_fields)),
+            role_ids={role.get(ROLE_ID, "") for role in role_fields} if mount.type == APPROLE else None,
             backed_up={other.accessor for other in self._mounts().auth_mounts},
         )
         withheld, needs = self._bind(mount, target.namespace, method)
@@ -146,20 +150,20 @@ class TiePlanner:
         ]
 
     def guard_roles(self, mount: Mount, selection: Selection, branch: Branch) -> Branch:
-        """As `add_method`, for the branch of the method's roles."""
+        """Apply `add_auth_method` to a branch of roles, and return the guarded branch."""
         target = mount
         if selection.into:
             role = select_role(mount, selection.name, recursive=selection.recursive)
-            place = place_of_roles(mount, role, selection.into, selection.namespace)
-            path = find_method(self._session, place, kind_of(mount.type)).path
-            target = replace(mount, namespace=place.namespace, path=path.removeprefix(place.namespace))
+            location = place_of_roles(mount, role, selection.into, selection.namespace)
+            path = find_method(self._session, location, kind_of(mount.type)).path
+            target = replace(mount, namespace=location.namespace, path=path.removeprefix(location.namespace))
         roles = self.add_method(mount, [*branch.items], target)
         if self.restores_policies:
             roles = [_after_policies(role, mount.namespace) for role in roles]
         return Branch(roles, branch.destination)
 
     def applies_by_identity(self, namespace: str, policy: str) -> bool:
-        """Whether an entity or a group may have the policy, and so a login with any role."""
+        """Return whether an entity or group may have the policy, so that it can apply to any role's login."""
         stored = self._ties.identities[namespace]
         return bool(stored.unreadable) or policy in stored.attached_policies
 
@@ -172,8 +176,9 @@ class TiePlanner:
         return read_quotas(self._backup.source, self._backup.unsealed.keyrings)
 
     def _directory(self, mount: Mount, namespace: str) -> ServerDirectory:
-        """That of a namespace at the server, for the logins of a method in the backup."""
-        if (key := (mount.namespace, namespace)) not in self._directories:
+        """Return the cached directory of a server namespace, for the logins of a method in the backup."""
+        key = (mount.namespace, namespace)
+        if key not in self._directories:
             self._directories[key] = ServerDirectory(
                 self._session,
                 namespace,
@@ -184,7 +189,7 @@ class TiePlanner:
         return self._directories[key]
 
     def _guard_policies(self, role: Item, mount: Mount, target: Mount) -> Item:
-        """Withhold a role that would give more than it did, because one of its policies is gone."""
+        """Withhold a role that would grant more than in the backup, because one of its policies is gone."""
         if role.stage != Stage.ITEM or self.restores_policies:
             return role
         deleted = deleted_limits(policies_of(role.data) or (), self._directory(mount, target.namespace))
@@ -197,26 +202,28 @@ class TiePlanner:
         return replace(role, withheld=f"{loss}; restore that first, {_OR_ACCEPT}")
 
     def _bind(self, mount: Mount, namespace: str, method: Method) -> tuple[str, list[str]]:
-        """Add the bindings. Returns why no role is written, or "", and the paths that roles need."""
-        survey = self._directory(mount, namespace).survey()
-        bindings = plan_bindings(method, self._ties.identities[mount.namespace], survey)
+        """Add a method's bindings. Return why its roles are withheld (or ""), and the paths they need."""
+        live_identities = self._directory(mount, namespace).survey()
+        bindings = plan_bindings(method, self._ties.identities[mount.namespace], live_identities)
         for warning in describe(method, bindings):
             self._warn(warning)
         if bindings.aliases or bindings.mfa_rules:
             self.folders.setdefault(namespace + IDENTITY, Binder(self._session, namespace))
         # An alias gives its entity's policies to whoever the configuration trusts, so that comes first.
-        needs, blocks = (mount_call(mount), f"{method.path}config"), not self._options.allow_lost_restrictions
+        needs = (mount_call(mount), f"{method.path}config")
+        blocks = not self._options.allow_lost_restrictions
         self._items += (
             replace(alias_item(namespace, method, alias), needs=needs, guards=method.path, blocks=blocks)
             for alias in bindings.aliases
         )
         for rule in bindings.mfa_rules:
             self._mfa_rules.setdefault((namespace, rule), []).append(method)
-        rules = [mfa_item(namespace, [method], rule).name for rule in bindings.mfa_rules]
-        return _WITHHELD if bindings.losses else "", rules
+        rule_paths = [mfa_item(namespace, [method], rule).name for rule in bindings.mfa_rules]
+        withheld = _WITHHELD if bindings.losses else ""
+        return withheld, rule_paths
 
     def _mismatch(self, stored: OpenEngine, target: Mount) -> str:
-        """Why the server's method may trust others than the backup's did, even after this restore."""
+        """Return why the server's method may trust other users than the backup's, even after the restore."""
         if self._session.is_absent(target.full_path):
             return ""
         try:
@@ -225,24 +232,29 @@ class TiePlanner:
             return f"its configuration cannot be compared: {error.why}"
 
     def _other_configuration(self, stored: OpenEngine, target: Mount) -> str:
-        enable, setting = self._options.enable, setting_of(self._session, target)
-        if setting is None:
+        """Return how the method's configuration will differ from the backup's after the restore, or ""."""
+        enable = self._options.enable
+        config_part = setting_of(self._session, target)
+        if config_part is None:
             if target.type in ROLE_FOLDERS or not any(name.startswith("config") for name in stored.names()):
                 return ""
             unconfigured = enable and self._session.read(f"{target.full_path}config") is None
             return "" if unconfigured else f"the configuration of a {target.type} method cannot be compared"
-        for item in setting.load(stored, None):
+        for item in config_part.load(stored, None):
             if item.absent:
                 return f"its configuration cannot be compared: {item.absent}"
-            found = setting.look(item)
-            if found.presence is Presence.MISSING and not enable:
+            comparison = config_part.look(item)
+            if comparison.presence is Presence.MISSING and not enable:
                 return "the method lacks the backup's configuration, which --enable restores"
-            if found.presence is Presence.DIFFERENT and not (enable and self._options.overwrite):
-                return f"the method has a different configuration ({found.note})"
+            if comparison.presence is Presence.DIFFERENT and not (enable and self._options.overwrite):
+                return f"the method has a different configuration ({comparison.note})"
         return ""
 
     def _other_certificates(self, stored: OpenEngine, target: Mount) -> str:
-        """A certificate method has its trust in its roles, and any of its CAs can issue any name."""
+        """Return a message if a cert method trusts a certificate that the backup does not, else "".
+
+        Such a method keeps its trusted CAs in its roles, and any of them can issue any name.
+        """
         if target.type != CERT:
             return ""
         trusted = {
@@ -255,7 +267,8 @@ class TiePlanner:
         return ""
 
     def _warn_of_leftovers(self, mount: Mount, method: Method) -> None:
-        old, new = method.old_accessor, method.accessor or "the new one, which bao auth list shows"
+        old = method.old_accessor
+        new = method.accessor or "the new one, which bao auth list shows"
         if paths := self._ties.templates.get(old):
             more = f" and {len(paths) - _MAX_TEMPLATES:,} more" if len(paths) > _MAX_TEMPLATES else ""
             self._warn(
@@ -273,9 +286,10 @@ class TiePlanner:
 
 
 def _after_policies(role: Item, namespace: str) -> Item:
-    """A role needs each of its policies, since one may deny what the others allow."""
+    """Make a role depend on all of its policies, since one may deny what the others allow."""
     if role.stage != Stage.ITEM:
         return role
-    folder, names = namespace + POLICIES, policies_of(role.data)
+    folder = namespace + POLICIES
+    names = policies_of(role.data)
     paths = [folder] if names is None else [folder + name for name in sorted(names)]
     return replace(role, needs=(*role.needs, *paths))

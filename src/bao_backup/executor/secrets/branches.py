@@ -1,4 +1,7 @@
-"""For `secrets restore`: what the backup has below a path of one mount, and where it goes at the server."""
+"""Builds the branches of `secrets restore`.
+
+A branch is the items below one path of a mount in the backup, together with their destination on the server.
+"""
 
 from __future__ import annotations
 
@@ -58,40 +61,40 @@ _GONE = "the server that loaded the backup lists it, but does not return it"
 
 
 class Branch(NamedTuple):
-    """Items, and the folder at the server that their names are relative to."""
+    """Items, and the folder on the server that their names are relative to."""
 
     items: Iterable[Item]
     destination: Destination
 
 
 class Selection(NamedTuple):
-    """A path in a mount of the backup, with the options of `secrets restore` that bear on it."""
+    """A path in a mount of the backup, with the options of `secrets restore` that affect it."""
 
     name: str
     recursive: bool = True
     into: str = ""
     namespace: str = ""
-    #: With --enable, a whole mount may be empty, and each item brings the mount's configuration.
+    #: With --enable, a whole mount may be empty, and the mount's configuration is restored with any item.
     enable: bool = False
 
 
 @dataclass
 class Backup:
-    """The opened backup. `stack` ends its throwaway server, and `binary` is that server's program."""
+    """The unsealed backup. `stack` stops its scratch server, and `binary` is that server's executable."""
 
     source: SnapshotSource
     unsealed: Unsealed
     binary: Path | None
     stack: ExitStack
     warn: Callable[[str], None]
-    #: Those of the mounts whose branches were made.
+    #: The temporary settings of the branches built so far.
     temporary: list[TemporarySetting] = field(default_factory=list)
-    #: The paths at the server of the password policies that are in the plan. Engines may share one.
+    #: The server paths of the password policies that are already in the plan. Engines may share one.
     password_policies: set[str] = field(default_factory=set)
 
     @cached_property
     def served(self) -> Session:
-        """A session with the throwaway server, which starts at the first use."""
+        """A session with the scratch server, which starts on first use."""
         server = self.stack.enter_context(serve_backup(self.source, self.unsealed, self.binary))
         connection = ConnectionSpec(addresses=(server.address,))
         access = ServerAccess(connection=connection, auth=Auth(method=AuthMethod.TOKEN), connect_seconds=30.0)
@@ -106,25 +109,26 @@ class OpenEngine:
     mount: Mount
 
     def records(self, folder: str) -> Iterator[tuple[str, bytes]]:
-        """The opened records in a storage folder."""
-        top = self.mount.folder + folder.encode()
-        for entry in read_folder(self.backup.source, top):
-            yield entry[0][len(top) :].decode("utf-8", "replace"), self._open(entry)
+        """Yield the name and the plaintext of each record in a storage folder."""
+        prefix = self.mount.folder + folder.encode()
+        for entry in read_folder(self.backup.source, prefix):
+            yield entry[0][len(prefix) :].decode("utf-8", "replace"), self._open(entry)
 
     def record(self, name: str) -> bytes | None:
-        """One opened record."""
-        found = [*read_records(self.backup.source, {self.mount.folder + name.encode()})]
-        return self._open(found[0]) if found else None
+        """Return the plaintext of one record, or None if it does not exist."""
+        entries = [*read_records(self.backup.source, {self.mount.folder + name.encode()})]
+        return self._open(entries[0]) if entries else None
 
     def served(self) -> Session:
-        """The throwaway server."""
+        """Return the session with the scratch server."""
         return self.backup.served
 
     def names(self) -> Iterator[str]:
-        """The storage paths of all its records."""
-        top = self.mount.engine_folder
+        """Yield the storage paths of all records, relative to the engine."""
+        prefix = self.mount.engine_folder
         return (
-            path[len(top) :].decode("utf-8", "replace") for path, _ in read_folder(self.backup.source, top)
+            path[len(prefix) :].decode("utf-8", "replace")
+            for path, _ in read_folder(self.backup.source, prefix)
         )
 
     def _open(self, entry: Entry) -> bytes:
@@ -135,8 +139,12 @@ class OpenEngine:
 
 
 def load_part(stored: OpenEngine, part: Part, name: str | None = None, beside: str = "") -> Iterator[Item]:
-    """The items of a part, named by their paths in the engine. `beside`: the part that `name` is in."""
-    for item in part.load_beside(stored, beside, name) if beside else part.load(stored, name):
+    """Yield the items of a part, named by their paths in the engine.
+
+    With `related_to`, the prefix of another part, yield the items that accompany `name` in that part.
+    """
+    items = part.load_beside(stored, beside, name) if beside else part.load(stored, name)
+    for item in items:
         stored.backup.source.context.cancellation.raise_if_cancelled()
         stage = part.stage if item.stage == Stage.ITEM else item.stage
         blocks = item.blocks and part.blocks
@@ -144,16 +152,19 @@ def load_part(stored: OpenEngine, part: Part, name: str | None = None, beside: s
 
 
 def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: Selection) -> Branch:
-    """An engine, one of its parts, or one item with the parts that come along."""
-    mount, name = stored.mount, selection.name
+    """Build the branch for a whole engine, one of its parts, or one item with its related items."""
+    mount = stored.mount
+    name = selection.name
     doing = f"restore {mount.full_path}{name}"
-    place = place_of(
+    location = place_of(
         mount, name, recursive=selection.recursive, into=selection.into, namespace=selection.namespace
     )
-    engine = _checked(stored, find_engine(session, place, {mount.type}, mount.type))
-    parts, inner = kind.parts(session, engine), place.path.removeprefix(engine)
+    engine = _checked(stored, find_engine(session, location, {mount.type}, mount.type))
+    parts = kind.parts(session, engine)
+    target_path = location.path.removeprefix(engine)
     for flag in (part for part in parts if isinstance(part, TemporaryFlag)):
-        # One item is written as fast as the flag, and must not end the protection of an unfinished mount.
+        # Writing one item is as fast as setting the flag, and must not lift the protection of a partly
+        # restored mount.
         if selection.recursive or selection.enable or not flag.protects:
             flag.attach(stored)
             stored.backup.temporary.append(flag)
@@ -161,49 +172,51 @@ def branch_of_kind(session: Session, stored: OpenEngine, kind: Kind, selection: 
     def branch(items: Iterable[Item], listed: Sequence[Part]) -> Branch:
         folders: dict[str, Destination] = {part.prefix: part for part in parts}
         if kind.uses_password_policies:
-            policies = PasswordPolicies(session, find_namespace(session, place, engine))
+            policies = PasswordPolicies(session, find_namespace(session, location, engine))
             folders[OUTSIDE + policies.path("")] = policies
             items = _with_password_policies(stored, items, policies)
         return Branch(items, Folders(session, engine, folders, [part.prefix for part in listed]))
 
     if not name:
-        if inner:
+        if target_path:
             raise ConfigurationError(doing, "--into names a path inside an engine", hint=f"use {engine}")
         return branch(chain(*(load_part(stored, part) for part in parts), _account(stored, kind)), parts)
     part, wanted = _select(parts, name, doing, recursive=selection.recursive)
-    new_name = inner.removeprefix(part.prefix)
-    if not inner.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
+    new_name = target_path.removeprefix(part.prefix)
+    if not target_path.startswith(part.prefix) or bool(new_name) != bool(wanted) or "/" in new_name:
         hint = f"use --into {engine}{part.prefix}{'NAME' if wanted else ''}"
         raise ConfigurationError(doing, "--into names a different kind of path", hint=hint)
     renamed = new_name and new_name != wanted
     if wanted == "default" and part.prefix in kind.defaults:
-        wanted = (read_data(stored.record(kind.defaults[part.prefix]) or b"") or {}).get(wanted) or wanted
-    found = load_part(stored, part, wanted)
-    if (first := next(found, None)) is None:
+        default_config = read_data(stored.record(kind.defaults[part.prefix]) or b"") or {}
+        wanted = default_config.get("default") or wanted
+    selected_items = load_part(stored, part, wanted)
+    first = next(selected_items, None)
+    if first is None:
         hint = "to find the backups that have it, run bao-backup secrets history"
         raise SecretNotInBackupError(
             f"read {mount.full_path}{name}", "the backup has nothing at this path", hint=hint
         )
-    first = replace(first, name=inner if renamed else first.name, named=not selection.recursive)
-    others = [
-        each
-        for each in parts
-        if each is not part and (each.always or (each.with_enable and selection.enable))
+    first = replace(first, name=target_path if renamed else first.name, named=not selection.recursive)
+    included_parts = [
+        other
+        for other in parts
+        if other is not part and (other.always or (other.with_enable and selection.enable))
     ]
-    rest = [each for each in parts if each is not part and each not in others]
+    remaining_parts = [other for other in parts if other is not part and other not in included_parts]
     items = chain(
         [first],
-        found,
-        *(load_part(stored, each) for each in others),
-        *(load_part(stored, each, wanted, part.prefix) for each in rest),
+        selected_items,
+        *(load_part(stored, other) for other in included_parts),
+        *(load_part(stored, other, wanted, part.prefix) for other in remaining_parts),
     )
-    return branch(items, (part, *others))
+    return branch(items, (part, *included_parts))
 
 
 def _with_password_policies(
     stored: OpenEngine, items: Iterable[Item], policies: PasswordPolicies
 ) -> Iterator[Item]:
-    """The items, and the password policies that they need, as far as the backup has them."""
+    """Yield the items, and those of their password policies that the backup has."""
     folder = namespace_prefix(stored.mount.folder) + b"sys/"
     system = OpenEngine(stored.backup, replace(stored.mount, path="sys/", type="system", folder=folder))
     planned = stored.backup.password_policies
@@ -223,14 +236,14 @@ def _with_password_policies(
 
 
 def _checked(stored: OpenEngine, found: Engine) -> str:
-    """The path of the server's mount, after a warning if it has other lifetimes than the backup's."""
+    """Warn if the server's mount has other TTLs than the backup's. Return the mount's path."""
     for warning in other_lifetimes(stored.mount, found.path, found.config):
         stored.backup.warn(warning)
     return found.path
 
 
 def _select(parts: Sequence[Part], name: str, doing: str, *, recursive: bool) -> tuple[Part, str | None]:
-    """The part that a path is in, and the name in it. None for a whole folder."""
+    """Return the part that contains a path, and the name in it, which is None for a whole folder."""
     for part in parts:
         is_folder = part.prefix.endswith("/")
         if is_folder and name in (part.prefix, part.prefix[:-1]):
@@ -241,17 +254,20 @@ def _select(parts: Sequence[Part], name: str, doing: str, *, recursive: bool) ->
             if recursive:
                 raise ConfigurationError(doing, "the path is not a folder", hint="remove --recursive")
             return part, name.removeprefix(part.prefix)
-    paths = ", ".join(part.prefix + "NAME" * part.prefix.endswith("/") for part in parts)
+    paths = ", ".join(part.prefix + "NAME" if part.prefix.endswith("/") else part.prefix for part in parts)
     raise ConfigurationError(
         doing, "this path cannot be restored", hint=f"in this engine, you can restore: {paths}"
     )
 
 
 def _account(stored: OpenEngine, kind: Kind) -> Iterator[Item]:
-    """Warn of the records that cannot come back. Returns an item for each folder of unknown ones."""
-    known, counts = sorted(kind.records, key=len, reverse=True), Counter[str]()
+    """Warn about records that cannot be restored. Yield a left-out item for each folder of unknown ones."""
+    known_prefixes = sorted(kind.records, key=len, reverse=True)
+    counts = Counter[str]()
     for name in stored.names():
-        counts[next((each for each in known if name.startswith(each)), "".join(name.partition("/")[:2]))] += 1
+        top_folder = "".join(name.partition("/")[:2])
+        group = next((prefix for prefix in known_prefixes if name.startswith(prefix)), top_folder)
+        counts[group] += 1
     for prefix, count in counts.items():
         records = count_in_words(count, "record")
         if prefix not in kind.records:
@@ -265,79 +281,93 @@ def _account(stored: OpenEngine, kind: Kind) -> Iterator[Item]:
 
 
 def branch_of_roles(session: Session, stored: OpenEngine, selection: Selection) -> Branch:
-    """The roles of an auth method with what restricts them, by the API of a throwaway server."""
-    mount, name, kind = stored.mount, selection.name, kind_of(stored.mount.type)
+    """Build the branch for an auth method's roles and revocation lists, read from a scratch server."""
+    mount = stored.mount
+    name = selection.name
+    auth_type = kind_of(stored.mount.type)
     role = select_role(mount, name, recursive=selection.recursive)
-    main = folder_of(mount, name)
-    if selection.into and main != ROLE_FOLDERS[kind]:
-        why, hint = (
-            f"--into cannot be used for {main} alone",
-            "remove --into, or restore the whole auth method",
-        )
+    main_folder = folder_of(mount, name)
+    if selection.into and main_folder != ROLE_FOLDERS[auth_type]:
+        why = f"--into cannot be used for {main_folder} alone"
+        hint = "remove --into, or restore the whole auth method"
         raise ConfigurationError(f"restore {mount.full_path}{name}", why, hint=hint)
-    place = place_of_roles(mount, role, selection.into, selection.namespace)
-    absent = session.is_absent(place.path)
-    engine = mount.full_path if absent else _checked(stored, find_method(session, place, kind))
+    location = place_of_roles(mount, role, selection.into, selection.namespace)
+    absent = session.is_absent(location.path)
+    engine = mount.full_path if absent else _checked(stored, find_method(session, location, auth_type))
     if not (name or selection.enable):
-        what = f"only the roles of {mount.full_path} are restored; --enable adds its configuration"
-        stored.backup.warn(f"warning: {what}")
-    found, folders = _read_roles(stored, main if name else "", role), folders_of(session, engine, kind)
-    if main not in found and (name or not (selection.enable or CEL_ROLES in found)):
-        path = mount.full_path + main
+        warning = f"only the roles of {mount.full_path} are restored; --enable adds its configuration"
+        stored.backup.warn(f"warning: {warning}")
+    items_by_folder = _read_roles(stored, main_folder if name else "", role)
+    folders = folders_of(session, engine, auth_type)
+    may_be_empty = not name and (selection.enable or CEL_ROLES in items_by_folder)
+    if main_folder not in items_by_folder and not may_be_empty:
+        path = mount.full_path + main_folder
         hint = f"try an older backup; bao-backup secrets history {path} finds one"
-        what = "revocation list" if main == CRLS else "role"
-        raise SecretNotInBackupError(f"read {path}{role}", f"the backup has no such {what}", hint=hint)
-    if selection.into and place.name != role:
-        item = replace(found[main][0], name=place.name)
-        if ROLE_ID in item.data and (folders[main].read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]:
-            item = beside_original(item, folders[main].path(role))
-        found[main] = [item]
-    if found.keys() == {main}:
-        return Branch(found[main], folders[main])
-    items = [replace(item, name=folder + item.name) for folder in found for item in found[folder]]
-    return Branch(items, Folders(session, engine, {folder: folders[folder] for folder in (main, *found)}))
+        label = "revocation list" if main_folder == CRLS else "role"
+        raise SecretNotInBackupError(f"read {path}{role}", f"the backup has no such {label}", hint=hint)
+    if selection.into and location.name != role:
+        item = replace(items_by_folder[main_folder][0], name=location.name)
+        if (
+            ROLE_ID in item.data
+            and (folders[main_folder].read(role) or {}).get(ROLE_ID) == item.data[ROLE_ID]
+        ):
+            item = beside_original(item, folders[main_folder].path(role))
+        items_by_folder[main_folder] = [item]
+    if items_by_folder.keys() == {main_folder}:
+        return Branch(items_by_folder[main_folder], folders[main_folder])
+    items = [
+        replace(item, name=folder + item.name)
+        for folder in items_by_folder
+        for item in items_by_folder[folder]
+    ]
+    return Branch(
+        items,
+        Folders(session, engine, {folder: folders[folder] for folder in (main_folder, *items_by_folder)}),
+    )
 
 
 def _read_roles(stored: OpenEngine, only: str, role: str) -> dict[str, list[Item]]:
-    """The items by the folders of the API. No list is empty.
+    """Read an auth method's items from the scratch server, by API folder. Empty folders are omitted.
 
-    With `only`, those of that folder, or its one `role`. Certificates bring all revocation lists.
+    With `only_folder`, read just that folder, or one `role` in it. Certificate roles always come with all
+    revocation lists.
     """
-    found: dict[str, list[Item]] = {}
+    items_by_folder: dict[str, list[Item]] = {}
     mount = stored.mount
     if all(name in ("config", "salt") for name in stored.names()):
-        return found  # no server needs to start
+        return items_by_folder  # avoid starting the scratch server
     for prefix, folder in folders_of(stored.served(), mount.full_path, kind_of(mount.type)).items():
         stage = Stage.RESTRICTION if prefix == CRLS else Stage.ITEM
         for name in folder.names():
             stored.backup.source.context.cancellation.raise_if_cancelled()
-            selected = role in ("", name) if prefix == only else not only or prefix == CRLS
-            if selected:
+            requested = prefix == only and role in ("", name)
+            included = prefix != only and (not only or prefix == CRLS)
+            if requested or included:
                 fields = folder.read(name)
                 item = Item(name, fields) if fields else Item(name, absent=_GONE, unreadable=True)
-                found.setdefault(prefix, []).append(replace(item, stage=stage))
-    return found
+                items_by_folder.setdefault(prefix, []).append(replace(item, stage=stage))
+    return items_by_folder
 
 
 def branch_of_password_policies(session: Session, stored: OpenEngine, selection: Selection) -> Branch:
-    """One password policy or all of them. `stored` is the system mount of their namespace."""
+    """Build the branch for one or all password policies. `stored` is their namespace's system mount."""
     path = stored.mount.path + selection.name
-    doing, policies = (
-        f"restore {stored.mount.namespace}{path}",
-        PasswordPolicies(session, stored.mount.namespace),
-    )
+    doing = f"restore {stored.mount.namespace}{path}"
+    policies = PasswordPolicies(session, stored.mount.namespace)
     if selection.into:
         why = "engines refer to a password policy by its name"
         raise ConfigurationError(doing, why, hint="remove --into")
     _, name = _select([policies], path, doing, recursive=selection.recursive)
-    if not (items := [*policies.load(stored, name)]):
+    items = [*policies.load(stored, name)]
+    if not items:
         raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint="try an older backup")
     return Branch(items, policies)
 
 
 def branch_of_setting(session: Session, stored: OpenEngine, selection: Selection) -> Branch:
-    """The configuration of an auth method, named alone."""
-    mount, into = stored.mount, selection.into
+    """Build the branch for an auth method's configuration, when that is requested by its own path."""
+    mount = stored.mount
+    into = selection.into
     doing = f"restore {mount.full_path}{CONFIG}"
     if selection.recursive:
         raise ConfigurationError(doing, "the path is not a folder", hint="remove --recursive")
@@ -345,10 +375,11 @@ def branch_of_setting(session: Session, stored: OpenEngine, selection: Selection
         raise ConfigurationError(
             doing, "--into names a different kind of path", hint=f"use auth/METHOD/{CONFIG}"
         )
-    place = place_of_roles(mount, "", into.removesuffix(CONFIG), selection.namespace)
-    absent = session.is_absent(place.path)
-    engine = mount.full_path if absent else find_method(session, place, kind_of(mount.type)).path
-    setting = setting_of(session, mount, engine)
-    if not (setting and (items := [*setting.load(stored, "")])):
+    location = place_of_roles(mount, "", into.removesuffix(CONFIG), selection.namespace)
+    absent = session.is_absent(location.path)
+    engine = mount.full_path if absent else find_method(session, location, kind_of(mount.type)).path
+    config_part = setting_of(session, mount, engine)
+    items = [*config_part.load(stored, "")] if config_part else []
+    if config_part is None or not items:
         raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint="try an older backup")
-    return Branch([replace(item, named=True, stage=setting.stage) for item in items], setting)
+    return Branch([replace(item, named=True, stage=config_part.stage) for item in items], config_part)

@@ -28,20 +28,25 @@ def find_history(  # noqa: PLR0913 - most are named
     warn: Callable[[str], None],
     lookup: Lookup | None = None,
 ) -> History:
-    """The history of a path, which begins with its namespace. `prompts` makes room for questions.
+    """Return the history of `path`, which includes its namespace.
 
-    With a `lookup`, it covers all of the cluster's targets.
-    Raises ObjectNotFoundError if no backup is selected, and as `HistoryFlow.find`.
+    `prompts` is the reporter that pauses its progress display while the user enters keys. With a `lookup`,
+    the search covers all of the cluster's targets. Raises ObjectNotFoundError if no backup is selected, and
+    the errors of `HistoryFlow.find`.
     """
-    copies = {found.current.backup.key: found for found in (lookup.each_once(selection) if lookup else ())}
-    listed = [found.current.backup for found in copies.values()] if lookup else selected.backups()
-    every = sorted(listed, key=age_order, reverse=True)
-    backups = selection.of(every)
+    if lookup:
+        copies = {entry.current.backup.key: entry for entry in lookup.each_once(selection)}
+        listed = tuple(entry.current.backup for entry in copies.values())
+    else:
+        copies = {}
+        listed = selected.backups()
+    newest_first = sorted(listed, key=age_order, reverse=True)
+    backups = selection.of(newest_first)
     if not backups:
         doing = f"find backups in {selected.store.location}/{selected.prefix}"
         why = (
-            f"none of the {count_in_words(len(every), 'backup')} matches the selection"
-            if every
+            f"none of the {count_in_words(len(newest_first), 'backup')} matches the selection"
+            if newest_first
             else "there are no backups"
         )
         raise ObjectNotFoundError(doing, why, hint="bao-backup list shows the backups and their times")

@@ -78,9 +78,9 @@ class ItemRequest(NamedTuple):
     recursive: bool = False
     overwrite: bool = False
     into: str = ""
-    #: 0 is the current one.
+    #: 0 means the current version.
     version: int = 0
-    #: With a slash at its end. Empty for the root.
+    #: Ends with a slash. Empty for the root.
     namespace: str = ""
     enable: bool = False
     allow_lost_restrictions: bool = False
@@ -94,20 +94,20 @@ class RestorePlan:
     counts: Mapping[Action, int]
     #: Sorted by path. They need not fit into memory, and can be iterated many times.
     steps: Iterable[Step] = field(repr=False)
-    #: What holds for the whole restore, such as what does not come back.
+    #: Warnings about the whole restore, such as what is not restored.
     warnings: tuple[str, ...] = ()
 
 
 def plan_of(restore: OneRestore | ManyRestore) -> RestorePlan:
-    """The plan of a restore, as the API returns it."""
+    """Return the plan of a restore in the form that the API exposes."""
     return RestorePlan(restore.counts, restore.steps, (*restore.earlier_warnings, *restore.warnings))
 
 
 class ItemRestore:
-    """One request to one running cluster. Close it after the writes.
+    """One secrets restore into one running cluster. Close it after the writes.
 
-    Making it finds the leader, so that a wrong address fails before anybody types a key. Raises
-    ConfigurationError, and as `Session`.
+    The constructor finds the leader, so that a wrong address fails before the user types any key. It raises
+    ConfigurationError, and the errors of `Session`.
     """
 
     def __init__(self, request: ItemRequest, access: ServerAccess) -> None:
@@ -121,7 +121,7 @@ class ItemRestore:
             )
         self._request = request
         self._session = Session(access)
-        #: The leader's.
+        #: The leader's address.
         self.address = self._session.address
 
     def close(self) -> None:
@@ -131,9 +131,10 @@ class ItemRestore:
     def plan(
         self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
     ) -> OneRestore | ManyRestore:
-        """Compare the backup with the server, and write nothing. `binary`: the server that reads roles.
+        """Compare the backup with the server, and return the planned restore. Nothing is written.
 
-        Raises ConfigurationError, SecretNotInBackupError, SecretNotWrittenError, and as `serve_backup`.
+        `binary` is the executable of the scratch server from which roles are read. Raises ConfigurationError,
+        SecretNotInBackupError, SecretNotWrittenError, and the errors of `serve_backup`.
         """
         warnings: list[str] = []
 
@@ -149,7 +150,9 @@ class ItemRestore:
     def _plan(
         self, source: SnapshotSource, unsealed: Unsealed, binary: Path | None, warn: Callable[[str], None]
     ) -> OneRestore | ManyRestore:
-        request, keyrings = self._request, unsealed.keyrings
+        """Plan a single restore for one secret or policy, and a bulk restore for anything else."""
+        request = self._request
+        keyrings = unsealed.keyrings
         self._session.set_pause(pause_of(source.context))
         with ExitStack() as stack:
             backup = Backup(source, unsealed, binary, stack, warn)
@@ -158,26 +161,27 @@ class ItemRestore:
                 mount, name = locate(source, keyrings, request.namespace, request.path, warn)
             except SecretNotInBackupError:
                 path = f"{request.namespace}{request.path.strip('/')}".removesuffix("/") + "/"
-                # Only a slash names the root: an empty path may be a variable that is not set.
+                # Only a slash selects the root: an empty path may come from an unset shell variable.
                 top = "" if path == "/" and request.path else path
                 if top not in planner.mounts.namespaces:
                     raise
                 branch = planner.namespace(top)
             else:
                 if _has_secrets(mount) and not (request.recursive or request.enable):
-                    place = place_of(
+                    location = place_of(
                         mount, name, recursive=False, into=request.into, namespace=request.namespace
                     )
-                    secret, item = read_item(source, keyrings, mount, name, request.version, place.name)
-                    destination = find_destination(self._session, place, warn, overwrite=request.overwrite)
+                    secret, item = read_item(source, keyrings, mount, name, request.version, location.name)
+                    destination = find_destination(self._session, location, warn, overwrite=request.overwrite)
                     return OneRestore(destination, secret, item)
                 branch = planner.enabled(mount, name) if request.enable else planner.existing(mount, name)
                 path = mount.full_path + name
             restore = ManyRestore(branch.destination, keyrings.aes, source.context)
-            restore.path, restore.incomplete = restore.path or path, planner.incomplete
-            # As for a secret, naming one role asks for it, whatever the server has.
+            restore.path = restore.path or path
+            restore.incomplete = planner.incomplete
+            # As with a secret, requesting one role by name overwrites whatever the server has.
             overwrite = request.overwrite or not request.recursive
-            # That does not hold for the configuration that --enable brings along.
+            # This does not apply to the configuration that --enable adds.
             only = path if request.enable and not request.overwrite else ""
             restore.plan(
                 branch.items,
@@ -187,7 +191,8 @@ class ItemRestore:
                 force=request.overwrite,
                 temporary=backup.temporary,
             )
-            # Also if no role is left to withhold: the server has them all, or the method has users instead.
+            # Fail even if there is no role to withhold, because the server has them all or the method has
+            # users instead.
             restore.unsafe = restore.unsafe or planner.unrestricted
         return restore
 
@@ -196,14 +201,16 @@ class _Planner:
     """Gathers the items of one request.
 
     Attributes:
-        incomplete: why the backup may lack some, if that is known.
+        incomplete: why items may be missing from the backup, if that is known.
     """
 
     def __init__(self, session: Session, backup: Backup, request: ItemRequest) -> None:
-        self._session, self._backup, self._request = session, backup, request
+        self._session = session
+        self._backup = backup
+        self._request = request
         self._gaps = Gaps()
         self._mounts: MountCollector | None = None
-        #: The items of several mounts, by whole paths, and their destinations.
+        #: The items of several mounts, named by full paths, and their destinations.
         self._items: list[Iterable[Item]] = []
         self._folders: dict[str, Destination] = {}
         options = TieOptions(request.enable, request.overwrite, request.allow_lost_restrictions)
@@ -214,20 +221,23 @@ class _Planner:
     def mounts(self) -> MountCollector:
         """All mounts and namespaces of the backup."""
         if self._mounts is None:
-            source, keyrings = self._backup.source, self._backup.unsealed.keyrings
+            source = self._backup.source
+            keyrings = self._backup.unsealed.keyrings
             self._mounts = read_mounts(source, keyrings, everywhere=True, gaps=self._gaps)
             raise_if_damaged(source, self._gaps)
         return self._mounts
 
     @property
     def unrestricted(self) -> str:
-        """As of `TiePlanner`."""
+        """See `BindingPlanner`."""
         return self._ties.unrestricted
 
     def branch(self, mount: Mount, name: str, *, may_be_empty: bool = False) -> Branch:
-        """What is below a path of a mount."""
-        request, stored = self._request, OpenEngine(self._backup, mount)
-        doing, enable = f"restore {mount.full_path}{name}", request.enable or may_be_empty
+        """Build the branch for a path in a mount, according to the mount's type."""
+        request = self._request
+        stored = OpenEngine(self._backup, mount)
+        doing = f"restore {mount.full_path}{name}"
+        enable = request.enable or may_be_empty
         selection = Selection(name, request.recursive, request.into, request.namespace, enable)
         if mount.tainted and request.recursive:
             self.incomplete = (
@@ -259,7 +269,7 @@ class _Planner:
         return branch_of_kind(self._session, stored, KINDS[mount.type], selection)
 
     def existing(self, mount: Mount, name: str) -> Branch:
-        """As `branch`, after what ties logins to a mount that somebody has enabled again."""
+        """Build the branch for a path, plus the bindings of its mount if a user has recreated that."""
         items, destination = self.branch(mount, name)
         if not (name or self._request.into or is_auth(mount) or mount.is_policies):
             self._ties.add_engine(mount)
@@ -271,10 +281,9 @@ class _Planner:
         return self._tree()
 
     def enabled(self, mount: Mount, name: str) -> Branch:
-        """As `branch`, after the namespaces and the mount that the server lacks."""
-        for path in sorted(
-            each for each in self.mounts.namespaces if each and mount.namespace.startswith(each)
-        ):
+        """Build the branch for a path, plus the items that create its missing namespaces and mount."""
+        enclosing = [path for path in self.mounts.namespaces if path and mount.namespace.startswith(path)]
+        for path in sorted(enclosing):
             self._add_namespace(path, path)
             if self._session.is_absent(path):
                 self._ties.add_quotas(path)
@@ -282,11 +291,12 @@ class _Planner:
         return self._tree()
 
     def namespace(self, top: str) -> Branch:
-        """All that is in a namespace and in those below it. The root's path is empty."""
+        """Build the branch for everything in the namespace `top` and its descendants. The root is ""."""
         if not self._request.recursive or self._request.into:
             why = "the path is a namespace, which can only be restored as a whole and to its own path"
             raise ConfigurationError(f"restore {top or '/'}", why, hint="use --recursive, without --into")
-        mounts, skipped = self.mounts, list[str]()
+        mounts = self.mounts
+        skipped = list[str]()
         if self._gaps.unknown or self._gaps.wrapped:
             self.incomplete = f"the backup may have more mounts: {self._gaps.warnings[-1]}"
         for path in sorted(mounts.namespaces):
@@ -308,37 +318,38 @@ class _Planner:
         return self._tree()
 
     def _add_namespace(self, path: str, top: str) -> bool:
-        """Returns whether it can be filled. If not, and `top` is in it, raises SecretNotWrittenError."""
+        """Plan to create a namespace if necessary. Return whether its contents can be restored.
+
+        If they cannot, and it is `top` or an ancestor of `top`, raise SecretNotWrittenError instead.
+        """
         item = namespace_item(path, self.mounts.metadata[path])
         if path in self._gaps.closed:
-            why, hint = (
-                "the namespace is sealed, and its keys were not provided",
-                f"pass --namespace-keys {path[:-1]}=FILE",
-            )
+            why = "the namespace is sealed, and its keys were not provided"
+            hint = f"pass --namespace-keys {path[:-1]}=FILE"
         elif not supports_namespaces(self._session, item):
-            why, hint = "this server does not support namespaces", "restore each of its mounts with --into"
+            why = "this server does not support namespaces"
+            hint = "restore each of its mounts with --into"
         elif self._namespace_exists(item, above=path != top and top.startswith(path)):
             return True
         elif path in self._backup.unsealed.namespaces:
-            why, hint = (
-                "the namespace had its own seal, and is missing on the server",
-                "create it with a seal, and unseal it",
-            )
+            why = "the namespace had its own seal, and is missing on the server"
+            hint = "create it with a seal, and unseal it"
         elif self._request.enable:
             self._add(item, Enabling(self._session, item))
             return True
         else:
-            why, hint = (
-                "the server has no such namespace",
-                "if it was deleted by accident, use --enable to recreate it",
-            )
+            why = "the server has no such namespace"
+            hint = "if it was deleted by accident, use --enable to recreate it"
         if top.startswith(path):
             raise SecretNotWrittenError(f"restore {path}", why, hint=hint)
         self._leave_out(path, f"{why}; {hint}")
         return False
 
     def _namespace_exists(self, item: Item, *, above: bool) -> bool:
-        """A token of a namespace may not ask the parent, but then that namespace exists."""
+        """Return whether the namespace of a `namespace_item` exists.
+
+        A token from inside a namespace may not query the parent, but then the namespace must exist.
+        """
         try:
             return has_namespace(self._session, item)
         except SecretNotWrittenError:
@@ -347,15 +358,20 @@ class _Planner:
             raise
 
     def _add_mount(self, mount: Mount, name: str, *, alone: bool) -> None:
-        session, enable, stored = self._session, self._request.enable, OpenEngine(self._backup, mount)
+        """Add a mount, its configuration, its bindings and its items below `name` to the plan.
+
+        For `required`, see `_ensure_mount`.
+        """
+        session = self._session
+        enable = self._request.enable
+        stored = OpenEngine(self._backup, mount)
         if not (mount.is_policies or _is_own(mount)) and not self._enable(mount, alone=alone):
             return
-        known = _has_secrets(mount) or (
-            kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
-        )
+        has_adapter = kind_of(mount.type) in ROLE_FOLDERS if is_auth(mount) else mount.type in KINDS
+        is_supported = _has_secrets(mount) or has_adapter
         if not (is_auth(mount) or mount.is_policies or _is_own(mount)):
             self._ties.add_engine(mount)
-        if not (known or name or _is_own(mount)) and self._request.recursive:
+        if not (is_supported or name or _is_own(mount)) and self._request.recursive:
             if is_auth(mount):
                 self._ties.add_method(mount)
             if count := sum(1 for _ in stored.names()):
@@ -364,9 +380,11 @@ class _Planner:
                     mount.full_path, f"{count_in_words(count, 'record')}: {why}; set it up again by hand"
                 )
             return
-        if enable and not names_config(mount, name) and (setting := setting_of(session, mount)):
-            self._folders[mount.full_path + APART + setting.prefix] = setting
-            self._items.append(_below(mount.full_path + APART, load_part(stored, setting), mount.full_path))
+        if enable and not names_config(mount, name) and (config_part := setting_of(session, mount)):
+            self._folders[mount.full_path + APART + config_part.prefix] = config_part
+            self._items.append(
+                _below(mount.full_path + APART, load_part(stored, config_part), mount.full_path)
+            )
         items, destination = self.branch(mount, name, may_be_empty=True)
         self._folders[destination.path("")] = destination
         if mount.is_policies:  # a policy may deny what a login's other policies allow
@@ -378,27 +396,36 @@ class _Planner:
     def _add_password_policies(self, system: Mount) -> None:
         policies = PasswordPolicies(self._session, system.namespace)
         items = load_part(OpenEngine(self._backup, system), policies)
-        if found := [*_below(system.namespace, items, policies.path(""))]:
-            self._backup.password_policies.update(item.name for item in found)
+        if policy_items := [*_below(system.namespace, items, policies.path(""))]:
+            self._backup.password_policies.update(item.name for item in policy_items)
             self._folders[policies.path("")] = policies
-            self._items.append(found)
+            self._items.append(policy_items)
 
     def _enable(self, mount: Mount, *, alone: bool) -> bool:
-        """Plan to enable a mount if it is missing. Returns whether it can be filled."""
-        session, found = self._session, type_at_server(self._session, mount)
-        if found and kind_of(found) != kind_of(mount.type) and not (mount.is_kv and found in KV_TYPES):
-            why = f"the server has a mount of type {found} at this path, not {mount.type}"
+        """Plan to enable a mount if it is missing. Return whether its contents can be restored.
+
+        If the server has a mount of another type there, a `required` mount raises SecretNotWrittenError, and
+        any other is left out.
+        """
+        session = self._session
+        server_type = type_at_server(self._session, mount)
+        if (
+            server_type
+            and kind_of(server_type) != kind_of(mount.type)
+            and not (mount.is_kv and server_type in KV_TYPES)
+        ):
+            why = f"the server has a mount of type {server_type} at this path, not {mount.type}"
             if alone:
                 raise SecretNotWrittenError(
                     f"restore {mount.full_path}", why, hint="move that mount, or use --into"
                 )
             self._leave_out(mount.full_path, why)
             return False
-        if not (found or self._request.enable):
+        if not (server_type or self._request.enable):
             self._leave_out(mount.full_path, "not enabled on the server; use --enable to enable it")
             return False
         entry = self.mounts.settings_of(mount)
-        if not found:
+        if not server_type:
             item = mount_item(mount, entry)
             self._add(item, Enabling(session, item, mount))
         elif self._request.enable:
@@ -408,23 +435,31 @@ class _Planner:
         return True
 
     def _secrets(self, stored: OpenEngine, selection: Selection) -> Branch:
-        request, mount, name, backup = self._request, stored.mount, selection.name, self._backup
-        source, keyrings = backup.source, backup.unsealed.keyrings
-        place = place_of(
+        request = self._request
+        mount = stored.mount
+        name = selection.name
+        backup = self._backup
+        source = backup.source
+        keyrings = backup.unsealed.keyrings
+        location = place_of(
             mount, name, recursive=request.recursive, into=request.into, namespace=request.namespace
         )
-        destination = find_destination(self._session, place, backup.warn, overwrite=request.overwrite)
-        if isinstance(destination, VersionedFolder) and self._session.is_absent(place.path):
+        destination = find_destination(self._session, location, backup.warn, overwrite=request.overwrite)
+        if isinstance(destination, VersionedFolder) and self._session.is_absent(location.path):
             config = engine_config(stored.record("config") or b"")
             destination.config = msgspec.convert(config, EngineConfig) if config else None
         if request.recursive:
             return Branch(
                 read_items(source, keyrings, mount, name, backup.warn, enable=selection.enable), destination
             )
-        return Branch([read_item(source, keyrings, mount, name, request.version, place.name)[1]], destination)
+        _, item = read_item(source, keyrings, mount, name, request.version, location.name)
+        return Branch([item], destination)
 
     def _warn_of_tuning(self, mount: Mount, item: Item) -> None:
-        """The branches of other mounts than KV name the lifetimes, also without --enable."""
+        """Warn if an existing mount's tuning differs from the backup's.
+
+        TTLs are included only for KV. The branches of other mounts warn about them, even without --enable.
+        """
         changed = other_tuning(item.data, entry_at_server(self._session, mount))
         if names := [name for name in changed if mount.is_kv or name not in LIFETIMES]:
             self._backup.warn(
@@ -449,7 +484,7 @@ def _has_secrets(mount: Mount) -> bool:
 
 
 def _is_own(mount: Mount) -> bool:
-    """Whether the server enables it itself."""
+    """Return whether the server enables this mount on its own."""
     return mount.is_built_in or mount.type == "token"
 
 

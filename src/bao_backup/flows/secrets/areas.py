@@ -1,4 +1,4 @@
-"""Reads what a backup holds beside its items: its mounts, namespaces, audit devices and areas."""
+"""Summarizes the records of a backup that are not items: its audit devices and areas."""
 
 from __future__ import annotations
 
@@ -48,27 +48,28 @@ class AreaSummary:
     """What one backup holds in an area."""
 
     namespace: str
-    #: Without the namespace.
+    #: Relative to the namespace.
     path: str
     title: str
     mount: Mount | None
-    #: Its records, or the entities or groups in them. Presets do not count.
+    #: The number of its records, or of the entities or groups in them. Built-in records do not count.
     count: int = 0
-    #: The sum of the digests of its members, except those that logins made.
+    #: The sum of the digests of its members, except those that logins created.
     digest: int = 0
 
 
 class AreaReader:
-    """Takes records in any order, and keeps a summary for each area.
+    """Accepts records in any order, and keeps a summary for each area.
 
     Attributes:
         areas: the summaries.
         audit_devices: by their namespaces and their paths in the API.
-        lacks_audit_devices: whether a table of them could not be read. It is then an area.
+        audit_table_unreadable: whether an audit table could not be parsed. It is then compared as an area.
     """
 
     def __init__(self, keyrings: Keyrings, mounts: MountCollector, gaps: Gaps) -> None:
-        self._keyrings, self._gaps = keyrings, gaps
+        self._keyrings = keyrings
+        self._gaps = gaps
         self._namespaces = {
             folder: path for path, folder in mounts.namespaces.items() if path not in gaps.closed
         }
@@ -78,7 +79,7 @@ class AreaReader:
         self.lacks_audit_devices = False
 
     def take(self, mount: Mount | None, path: bytes, value: bytes) -> None:
-        """Read a record that is no item. `mount`: the engine or auth method that it belongs to."""
+        """Add a non-item record to its area. `mount` is the engine or auth method that it belongs to."""
         folder = mount.engine_folder if mount else namespace_prefix(path)
         namespace = mount.namespace if mount else self._namespaces.get(folder)
         if namespace is None:  # sealed, or deleted
@@ -94,7 +95,8 @@ class AreaReader:
             summary = self.areas.setdefault(
                 key, AreaSummary(namespace, (mount.path if mount else "") + area.path, area.title, mount)
             )
-            summary.count += name not in PRESET
+            if name not in PRESET:
+                summary.count += 1
             digest = hashlib.sha256(b"%b\0%b" % (name.encode(), member.content)).digest()
             if member.from_login:
                 self._from_logins.add(digest, msgspec.msgpack.encode(key))
@@ -102,7 +104,7 @@ class AreaReader:
                 summary.digest += int.from_bytes(digest, "big")
 
     def changed_in(self, newer: AreaReader) -> set[AreaKey]:
-        """The areas that a newer backup has otherwise."""
+        """Return the areas that differ in a newer backup."""
         changed = {
             key for key in self.areas.keys() | newer.areas.keys() if self._digest(key) != newer._digest(key)
         }
@@ -112,17 +114,17 @@ class AreaReader:
         return self.areas[key].digest if key in self.areas else 0
 
     def _lost_in(self, newer: AreaReader) -> Iterator[AreaKey]:
-        """The area of each member that a login made, and that the newer backup lacks."""
-        kept = (digest for digest, _ in newer._from_logins)
-        candidate = next(kept, None)
+        """Yield the area of each login-created member that is missing from the newer backup."""
+        newer_digests = (digest for digest, _ in newer._from_logins)
+        candidate = next(newer_digests, None)
         for digest, key in self._from_logins:
             while candidate is not None and candidate < digest:
-                candidate = next(kept, None)
+                candidate = next(newer_digests, None)
             if candidate != digest:
                 yield msgspec.msgpack.decode(key, type=AreaKey)
 
     def _take_audit_table(self, namespace: str, text: bytes) -> bool:
-        """Returns whether the table has the known form."""
+        """Add the devices in an audit table. Return whether the table could be parsed."""
         try:
             devices = msgspec.json.decode(text, type=_AuditTable).entries or []
         except (ValueError, RecursionError):
@@ -132,8 +134,8 @@ class AreaReader:
         return True
 
     def _open(self, path: bytes, value: bytes) -> bytes:
-        """The plain value. If there is none, the stored one: equal bytes still mean equal content."""
-        text = self._keyrings.decrypt(path, value)
-        if text is None and form_of(path, value) is Form.BARRIER:
+        """Return a record's plaintext, or else its stored bytes: equal bytes still mean equal content."""
+        plaintext = self._keyrings.decrypt(path, value)
+        if plaintext is None and form_of(path, value) is Form.BARRIER:
             self._gaps.add(path, value)
-        return value if text is None else decompress(text)
+        return value if plaintext is None else decompress(plaintext)

@@ -1,4 +1,4 @@
-"""Reads what a backup ties to its mounts from outside: identities, MFA rules, templates and quotas."""
+"""Reads the records of a backup that refer to its mounts: identities, MFA rules, templates and quotas."""
 
 from __future__ import annotations
 
@@ -26,13 +26,13 @@ _TEMPLATES = {
     "ssh": {"roles/": "roles/"},
 }
 
-#: Takes the name of a record in its folder, and its text. That is None if it cannot be read.
+#: Called with a record's name in its folder, and its plaintext, or None if it cannot be decrypted.
 _Reader = Callable[[str, bytes | None], None]
 
 
 @dataclass
 class Ties:
-    """What names the accessors of a backup's auth methods."""
+    """Everything in a backup that refers to the accessors of its auth methods."""
 
     #: By the path of a namespace.
     identities: defaultdict[str, StoredIdentities] = field(
@@ -45,34 +45,36 @@ class Ties:
 
 
 def read_ties(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> Ties:
-    """Read the ties of all open namespaces in one pass. Raises as `raise_if_damaged`."""
-    ties, gaps = Ties(), Gaps()
-    readers = dict(_readers(ties, mounts))
-    folders = sorted(readers, reverse=True)
+    """Read the bindings of all open namespaces in one pass. Raises like `raise_if_damaged`."""
+    bindings = Ties()
+    gaps = Gaps()
+    handlers = dict(_readers(bindings, mounts))
+    folders = sorted(handlers, reverse=True)
     for path, value in read_until(source, BEHIND_ALL):
         # Records and folders are both sorted, and no folder is in another.
         while folders and path > folders[-1] and not path.startswith(folders[-1]):
             folders.pop()
-        if folders and path.startswith(folder := folders[-1]):
-            readers[folder](
-                path[len(folder) :].decode("utf-8", "replace"), gaps.decrypt(keyrings, path, value)
-            )
+        if folders and path.startswith(folders[-1]):
+            folder = folders[-1]
+            name = path[len(folder) :].decode("utf-8", "replace")
+            handlers[folder](name, gaps.decrypt(keyrings, path, value))
     raise_if_damaged(source, gaps)
-    return ties
+    return bindings
 
 
 def read_quotas(source: SnapshotSource, keyrings: Keyrings) -> list[Quota]:
-    """The quotas of all mounts and namespaces. Raises as `raise_if_damaged`."""
+    """Read the quotas of all mounts and namespaces. Raises like `raise_if_damaged`."""
     gaps = Gaps()
-    found = [
+    quotas = [
         read_quota(path.decode("utf-8", "replace"), gaps.decrypt(keyrings, path, value) or b"")
         for path, value in read_folder(source, QUOTAS.encode())
     ]
     raise_if_damaged(source, gaps)
-    return [quota for quota in found if quota]
+    return [quota for quota in quotas if quota]
 
 
 def _readers(ties: Ties, mounts: MountCollector) -> Iterator[tuple[bytes, _Reader]]:
+    """Yield each relevant storage folder, with the handler that adds its records to `bindings`."""
     for namespace, folder in mounts.namespaces.items():
         stored = ties.identities[namespace]
         yield folder + b"sys/policy/", partial(_take_policy, ties, namespace)
@@ -86,16 +88,19 @@ def _readers(ties: Ties, mounts: MountCollector) -> Iterator[tuple[bytes, _Reade
             lambda name, _: ties.locked_users.update(name.split("/")[-2:-1]),
         )
     for mount in mounts.mounts:
-        for records, path in _TEMPLATES.get(mount.type, {}).items():
-            yield mount.folder + records.encode(), partial(_take_templates, ties, mount.full_path + path)
+        for subfolder, api_folder in _TEMPLATES.get(mount.type, {}).items():
+            yield (
+                mount.folder + subfolder.encode(),
+                partial(_take_templates, ties, mount.full_path + api_folder),
+            )
         if mount.type == "identity":
             stored = ties.identities[mount.namespace]
-            for records in (ENTITIES, LOCAL_ALIASES, GROUPS):
-                yield mount.folder + records.encode(), partial(_take_identities, stored, records)
+            for subfolder in (ENTITIES, LOCAL_ALIASES, GROUPS):
+                yield mount.folder + subfolder.encode(), partial(_take_identities, stored, subfolder)
 
 
 def _take_identities(stored: StoredIdentities, buckets: str, _name: str, text: bytes | None) -> None:
-    """Read a bucket in the folder `buckets`, or else an MFA rule."""
+    """Add a bucket from `bucket_folder` to `stored`, or an MFA rule if `bucket_folder` is empty."""
     try:
         if text is None:
             stored.unreadable += 1
@@ -114,5 +119,6 @@ def _take_policy(ties: Ties, namespace: str, name: str, text: bytes | None) -> N
 
 
 def _take_templates(ties: Ties, folder: str, name: str, text: bytes | None) -> None:
+    """Record this record's API path under each accessor that its templates refer to."""
     for accessor in {*_ACCESSOR.findall(decompress(text or b""))}:
         ties.templates[accessor.decode()].append(folder + name)

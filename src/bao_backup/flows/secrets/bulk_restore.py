@@ -1,8 +1,7 @@
-"""Restores many items: a plan of all, then the rights for all, then the writes.
+"""Restores many items: plans all writes, checks the token's capabilities for them, then writes.
 
-A restore keeps no state. After any interruption, the next plan holds what is left.
-
-Works on a stream of items with several threads, in bounded memory and as fast as the server allows.
+Items are streamed through a thread pool, in bounded memory and as fast as the server allows. A restore saves
+no state: after any interruption, the next plan contains what is left to do.
 """
 
 from __future__ import annotations
@@ -31,13 +30,13 @@ from bao_backup.flows.secrets.temporary_settings import TemporarySettings
 from bao_backup.flows.storage.read import CONCURRENCY
 from bao_backup.ports.secrets import Destination, TemporarySetting
 
-#: Rights in one question to the server.
+#: The number of capabilities that are checked in one request.
 _RIGHTS_AT_ONCE = 500
-#: Rights that an error names.
+#: The maximum number of missing capabilities that an error lists.
 _NAMED = 3
-#: Items that are not written and that the result names. Each is reported, too.
+#: The maximum length of each list of unwritten items in the result. Each item is also logged.
 _KEPT = 1000
-#: Seconds between two messages on the progress.
+#: Seconds between two progress messages.
 _REPORT_EVERY = 5.0
 _AGAIN = "rerun the command to continue; nothing is written twice"
 _UNKNOWN = (
@@ -50,7 +49,7 @@ R = TypeVar("R")
 
 
 class _Row(msgspec.Struct, array_like=True):
-    """A name of the backup in the plan."""
+    """The plan's entry for one item of the backup."""
 
     action: Action
     note: str
@@ -64,27 +63,28 @@ class ManyRestore:
     """One restore of many items.
 
     Attributes:
-        path: of the folder at the server.
-        counts: how many steps of the plan have each action.
-        destructive: how many writes of the plan destroy something at the server.
-        kept: how many changed items are never overwritten.
-        incomplete: why the backup may lack items, if that is known. Then `write` fails after its writes.
-        unsafe: the first path that grants more than in the backup, or would, with the reason. Likewise.
-        written: the number of items that are written so far.
-        refused: the first items that were to be written and are not, each with the reason as its note.
-        held_back: likewise, those that were not tried, because they depend on one that is not restored.
-        warnings: what the writes mean for the whole restore.
-        earlier_warnings: those that were shown while the backup was read.
-        replaceable: the paths of the first items that are not compared, and can be overwritten alone.
+        path: the folder's path on the server.
+        counts: the number of steps in the plan for each action.
+        destructive: the number of planned writes that destroy data on the server.
+        kept: the number of changed items that are never overwritten.
+        incomplete: why items may be missing from the backup. If set, `write` fails after its writes.
+        unsafe: the first path that grants, or would grant, more than in the backup, with the reason. If
+            set, `write` fails after its writes.
+        written: the number of items written so far.
+        refused: the first items whose write failed, each with the reason as its note.
+        held_back: the first items that were not attempted, because a dependency was not restored.
+        warnings: warnings about the restore as a whole.
+        earlier_warnings: the warnings that were shown while the backup was read.
+        replaceable: the paths of the first items that are not compared, but can be overwritten by name.
     """
 
     def __init__(self, destination: Destination, aes: AesGcm, context: RunContext) -> None:
         self._destination = destination
         self.path = destination.path("")
         self._context = context
-        #: Name -> its row. A name that the server has is there once more, without a row.
+        #: Name -> its row. Each name on the server is added as well, with an empty row.
         self._rows = Sorter(aes)
-        #: Stage and name -> the item and what was found, for those that are written.
+        #: Stage and name -> the item and its comparison, for each planned write.
         self._writes = Sorter(aes)
         self._reported = context.clock.monotonic()
         self._refusals = 0
@@ -95,10 +95,10 @@ class ManyRestore:
         self._failures = Failures()
         self._temporary = TemporarySettings((), context.cancellation, self._warn_at_once)
         self._held = 0
-        #: The first item that was to be overwritten, and never is.
+        #: The first item that should replace the server's, but cannot, with the reason.
         self._not_replaced = ""
         self.unsafe = ""
-        #: The first item with a field that this program does not know, which is not written for that.
+        #: The first item that is skipped because of an unsupported field, with the reason.
         self._too_new = ""
         self.written = 0
         self.refused: list[Step] = []
@@ -122,44 +122,52 @@ class ManyRestore:
         force: bool = False,
         temporary: Sequence[TemporarySetting] = (),
     ) -> None:
-        """Compare each item with the server. `whole_folder`: also find what only the server has.
+        """Compare each item with the server, and decide its action.
 
-        With `only`, no other item than that of this name, in any case, is overwritten. `force`: see `decide`.
-        `temporary`: the settings that the mounts have only during the writes.
+        Args:
+            items: the items from the backup.
+            overwrite: whether to overwrite items that differ on the server.
+            whole_folder: also list the items that only the server has, and skip expired ones.
+            only: if set, the only name that may be overwritten. Case is ignored.
+            force: see `decide_action`.
+            temporary: the mount settings to enable during the writes.
         """
         compared = 0
         self._temporary = TemporarySettings(temporary, self._context.cancellation, self._warn_at_once)
 
-        def take(item: Item, found: Found | None) -> None:
+        def add_to_plan(item: Item, comparison: Found | None) -> None:
             nonlocal compared
             replaces = overwrite and only.lower() in ("", item.name.lower())
-            action, name = decide(item, found, overwrite=replaces, force=force), item.name.encode()
-            notes = [item.absent] if found is None else self._take_notes(item, found, action)
+            action = decide(item, comparison, overwrite=replaces, force=force)
+            name = item.name.encode()
+            notes = [item.absent] if comparison is None else self._take_notes(item, comparison, action)
             self._rows.add(name, msgspec.json.encode(_Row(action, "; ".join(filter(None, notes)))))
             if item.unreadable or item.left_out:
                 self._failures.add(item, self._destination.path(item.name))
                 if item.absent.endswith(UPGRADE) and not self._too_new:
                     self._too_new = f"{self._destination.path(item.name)}: {item.absent}"
             elif action.writes:
-                self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, found)))
+                self._writes.add(b"%04d%b" % (item.stage, name), msgspec.json.encode((item, comparison)))
                 self._temporary.expect(self._destination.path(item.name), item.stage)
             elif action is Action.NOT_ALIVE and item.ends:
                 self._warn(EXPIRED)
-            elif found is not None and found.presence is Presence.KEPT:
+            elif comparison is not None and comparison.presence is Presence.KEPT:
                 self.kept += 1
-                if (replaces or found.displaced) and not self._not_replaced:
-                    self._not_replaced = f"{self._destination.path(item.name)}: {found.note}"
+                if (replaces or comparison.displaced) and not self._not_replaced:
+                    self._not_replaced = f"{self._destination.path(item.name)}: {comparison.note}"
             compared += 1
             self._report(f"{compared:,} compared with the server")
 
         if whole_folder:
             now = self._context.clock.now()
             items = (in_folder(item, now) for item in items)
-        look, cancellation = self._destination.look, self._context.cancellation
-        in_parallel(lambda item: None if item.absent else look(item), items, take, cancellation)
-        for name in self._destination.names() if whole_folder else ():
-            cancellation.raise_if_cancelled()
-            self._rows.add(name.encode(), b"")
+        compare = self._destination.look
+        cancellation = self._context.cancellation
+        in_parallel(lambda item: None if item.absent else compare(item), items, add_to_plan, cancellation)
+        if whole_folder:
+            for name in self._destination.names():
+                cancellation.raise_if_cancelled()
+                self._rows.add(name.encode(), b"")
         self._warn(*self._temporary.plan())
         self.counts |= Counter(row.action for _, row in self._each_row())
         if self.counts[Action.UNREADABLE] or self.counts[Action.LEFT_OUT]:
@@ -176,23 +184,26 @@ class ManyRestore:
         )
 
     def check_rights(self) -> None:
-        """Raise SecretNotWrittenError if the token lacks a right for any write of the plan."""
-        needed = (right for write in self._each_write() for right in self._destination.rights(*write))
-        named, count = list[str](), 0
-        while rights := [*dict.fromkeys(islice(needed, _RIGHTS_AT_ONCE))]:
+        """Raise SecretNotWrittenError if the token is missing a capability for any planned write."""
+        required = (
+            capability for write in self._each_write() for capability in self._destination.rights(*write)
+        )
+        examples: list[str] = []
+        missing_count = 0
+        while batch := [*dict.fromkeys(islice(required, _RIGHTS_AT_ONCE))]:
             self._context.cancellation.raise_if_cancelled()
-            lacking = self._destination.lacking(rights)
-            named += map(str, lacking[: _NAMED - len(named)])
-            count += len(lacking)
-        if count:
-            more = f", and {count - len(named):,} more" if count > len(named) else ""
+            missing = self._destination.lacking(batch)
+            examples += map(str, missing[: _NAMED - len(examples)])
+            missing_count += len(missing)
+        if missing_count:
+            more = f", and {missing_count - len(examples):,} more" if missing_count > len(examples) else ""
             hint = "nothing was written; bao-backup secrets restore --help lists all required permissions"
             raise SecretNotWrittenError(
-                "start the restore", f"the token lacks {', '.join(named)}{more}", hint=hint
+                "start the restore", f"the token lacks {', '.join(examples)}{more}", hint=hint
             )
 
     def write(self) -> None:
-        """Carry out the plan. An item that the server refuses stops only those that depend on it.
+        """Execute the plan. An item that the server rejects stops only the items that depend on it.
 
         Raises SecretNotWrittenError at the end if an item that was alive in the backup is left out.
         """
@@ -207,7 +218,8 @@ class ManyRestore:
             raise type(error)(error.doing, error.why, hint=hint) from None
         doing = f"restore {self.path}"
         if self._refusals:
-            first, others = self.refused[0], self._refusals - 1
+            first = self.refused[0]
+            others = self._refusals - 1
             why = f"{first.path}: {first.note}" + (f"; {others:,} more were not written" if others else "")
             if self._held:
                 why += f"; {count_in_words(self._held, 'dependent item')} held back"
@@ -228,12 +240,14 @@ class ManyRestore:
             raise SecretNotWrittenError(doing, self.incomplete, hint=f"{self._done}; try the previous backup")
 
     def _take_notes(self, item: Item, found: Found, action: Action) -> list[str]:
-        """The notes for an item's row. Also records what they mean for the whole plan."""
+        """Return the notes for an item's row, and update the plan's warnings and counters."""
         notes = [found.note, item.unknown]
-        self._warn(item.unknown and _UNKNOWN)
+        if item.unknown:
+            self._warn(_UNKNOWN)
         if action.writes:
             notes += [found.loss, found.warning, item.note]
-            self.destructive += bool(found.loss)
+            if found.loss:
+                self.destructive += 1
             self._warn(item.plan_warning, found.plan_warning)
         elif action is Action.NOT_COMPARED and found.replaceable:
             notes.append(_OVERWRITE_ALONE)
@@ -252,7 +266,7 @@ class ManyRestore:
         self.warnings += [text for text in dict.fromkeys(warnings) if text and text not in self.warnings]
 
     def _warn_of_dependents(self) -> None:
-        """Name the causes for which writes of the plan are certain to be held back."""
+        """Warn about each unrestorable item that is certain to hold back planned writes."""
         causes = Counter(self._failures.holding_back(item) for item, _ in self._each_write())
         del causes[""]
         for cause, count in causes.most_common(_KEPT):
@@ -265,10 +279,11 @@ class ManyRestore:
         self._context.reporter.report(f"warning: {printable(text)}")
 
     def _hold_back(self, item: Item, found: Found) -> bool:
-        """Returns whether the item depends on one that is not restored, and then lists it."""
+        """If a dependency of the item was not restored, record the item as held back and return True."""
         if not (cause := self._failures.holding_back(item)):
             return False
-        path, note = self._destination.path(item.name), f"it depends on {cause}, which is not restored"
+        path = self._destination.path(item.name)
+        note = f"it depends on {cause}, which is not restored"
         self._failures.add(item, path, cause)
         self._held += 1
         if self._held <= _KEPT:
@@ -277,10 +292,12 @@ class ManyRestore:
         return True
 
     def _write(self, write: tuple[Item, Found]) -> str:
+        """Write one item. Return why it was not restored, or "". Errors that affect all items are raised."""
         try:
             return write_unless_changed(self._destination, *write)
         except SecretNotWrittenError as error:
-            # A policy may deny one parameter or path. A seal or an expired token fails this read, too.
+            # A policy may deny just one parameter or path. With a sealed server or an expired token, this
+            # read fails too.
             try:
                 self._destination.look(write[0])
             except SecretNotWrittenError:
@@ -288,20 +305,21 @@ class ManyRestore:
             return error.why
 
     def _count(self, write: tuple[Item, Found], refusal: str) -> None:
-        in_part = isinstance(refusal, Incomplete)
+        """Record the outcome of one write. `failure` is empty if it succeeded."""
+        is_partial = isinstance(refusal, Incomplete)
         if refusal:
-            item, found = write
+            item, comparison = write
             path = self._destination.path(item.name)
-            if not in_part:
+            if not is_partial:
                 self._failures.add(item, path)
-            outcome = "is only partly restored" if in_part else "is not restored"
+            outcome = "is only partly restored" if is_partial else "is not restored"
             self._context.reporter.report(f"warning: {printable(path)} {outcome}: {refusal}")
             self._refusals += 1
             if self._refusals <= _KEPT:
-                self.refused.append(_unwritten(found, path, str(refusal)))
+                self.refused.append(_unwritten(comparison, path, str(refusal)))
         else:
             self.written += 1
-        if not refusal or in_part or refusal.startswith(CONFLICT):
+        if not refusal or is_partial or refusal.startswith(CONFLICT):
             self._temporary.count_done(self._destination.path(write[0].name))
         self._report(self._done)
 
@@ -325,24 +343,25 @@ def _unwritten(found: Found, path: str, why: str) -> Step:
 
 
 def pause_of(context: RunContext) -> Callable[[float, str], None]:
-    """Waits for a rate limit until the run is cancelled. It reports each reason once."""
-    told: set[str] = set()
+    """Return a cancellable sleep function for rate limits, which reports each distinct reason once."""
+    reported: set[str] = set()
 
-    def pause(seconds: float, why: str) -> None:
-        if why not in told:
-            told.add(why)
+    def back_off(seconds: float, why: str) -> None:
+        if why not in reported:
+            reported.add(why)
             context.reporter.report(f"{why}: slowing down")
         context.cancellation.wait(seconds)
 
-    return pause
+    return back_off
 
 
 def in_parallel(
     work: Callable[[T], R], tasks: Iterable[T], take: Callable[[T, R], None], cancellation: Cancellation
 ) -> None:
-    """Do the work for each task. The calling thread gives each result to `take`, in order.
+    """Run `work` on each task in a thread pool. The calling thread passes results to `on_result` in order.
 
-    After an error or a cancellation no task begins. Those under way end and are taken; then it is raised.
+    After an error or a cancellation, no new task starts. Running tasks finish and their results are
+    delivered; then the error is raised.
     """
     pending: deque[tuple[T, Future[tuple[R] | None]]] = deque()
     errors: list[BaseException] = []
@@ -355,8 +374,8 @@ def in_parallel(
             errors.append(error)
             return None
 
-    def take_until(left: int) -> None:
-        while len(pending) > left:
+    def drain(max_pending: int) -> None:
+        while len(pending) > max_pending:
             task, future = pending.popleft()
             if (result := future.result()) is not None:
                 take(task, result[0])
@@ -367,11 +386,11 @@ def in_parallel(
                 if errors:
                     break
                 pending.append((task, pool.submit(attempt, task)))
-                take_until(2 * CONCURRENCY)
-            take_until(0)
+                drain(2 * CONCURRENCY)
+            drain(0)
         except BaseException as error:
             errors.append(error)
             raise
     if errors:
         # No other error may hide that a write may have happened.
-        raise next((each for each in errors if isinstance(each, SecretWriteUnknownError)), errors[0])
+        raise next((failure for failure in errors if isinstance(failure, SecretWriteUnknownError)), errors[0])

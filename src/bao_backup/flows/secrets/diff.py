@@ -1,4 +1,4 @@
-"""Compares the secrets of two stored backups: both are read side by side, sorted by storage path."""
+"""Compares the secrets of two stored backups by reading both in step, in storage path order."""
 
 from __future__ import annotations
 
@@ -34,8 +34,10 @@ from bao_backup.flows.verify.source import SnapshotSource
 _ENGINE = re.compile(rb"(?:namespaces/[0-9a-f-]{36}/)?(?:(?:logical|auth)/[0-9a-f-]{36}|sys/policy)/")
 #: The first storage path after all engines and policies.
 _BEHIND_POLICIES = b"sys/policy0"
-#: The parts of a difference while it is sorted.
-_SUMMARIES, _OLD_VALUE, _NEW_VALUE = b"s", b"o", b"n"
+#: A difference is sorted as up to three entries. The first byte of each says which part it holds.
+_SUMMARIES = b"s"
+_OLD_VALUE = b"o"
+_NEW_VALUE = b"n"
 
 
 class Change(StrEnum):
@@ -69,11 +71,11 @@ class SecretSummary(NamedTuple):
 
     @property
     def is_opaque(self) -> bool:
-        """Whether it is a key, CA, connection or role. Its record may hold a private key, and never shows."""
+        """Whether it is a key, CA, connection or role. These may hold a private key, and are never shown."""
         return bool(named_records(self.mount))
 
     def is_below(self, folder: str) -> bool:
-        """Whether it is below a path, which may be written with or without its namespace."""
+        """Return whether it is below a path, which may be written with or without its namespace."""
         return is_below(self.path, folder) or is_below(self.mount.path + self.name, folder)
 
 
@@ -81,7 +83,7 @@ class CurrentValue(NamedTuple):
     """The current value of a secret."""
 
     stock: Stock
-    #: Empty unless values were asked for.
+    #: Empty unless values were requested.
     fields: dict[str, Any]
 
 
@@ -97,9 +99,9 @@ class Difference(NamedTuple):
     @property
     def secret(self) -> SecretSummary:
         """The secret as it was last seen."""
-        found = self.new or self.old
-        assert found is not None  # noqa: S101 - a difference has at least one side
-        return found
+        latest = self.new or self.old
+        assert latest is not None  # noqa: S101 - a difference has at least one side
+        return latest
 
     @property
     def order(self) -> bytes:
@@ -118,74 +120,81 @@ class ComparedBackup:
     Attributes:
         collector: its mounts and namespaces.
         mounts: the engines and auth methods of its open namespaces, by their folders.
-        compared: the mounts whose items have names, and its policies, by their folders.
+        compared_mounts: the mounts with named items, and its policies, by their folders.
         gaps: what could not be read so far.
-        rest: all that is no item. It is complete after `summaries`.
+        non_items: its areas and audit devices. Complete once `summaries` is exhausted.
     """
 
     def __init__(self, source: SnapshotSource, keyrings: Keyrings) -> None:
         self._source = source
         self.gaps = Gaps()
-        found = read_mounts(source, keyrings, everywhere=True, gaps=self.gaps)
-        self.collector = found
-        self.mounts = {mount.engine_folder: mount for mount in (*found.mounts, *found.auth_mounts)}
-        self.rest = AreaReader(keyrings, found, self.gaps)
+        collector = read_mounts(source, keyrings, everywhere=True, gaps=self.gaps)
+        self.collector = collector
+        self.mounts = {mount.engine_folder: mount for mount in (*collector.mounts, *collector.auth_mounts)}
+        self.rest = AreaReader(keyrings, collector, self.gaps)
         self._lacks_mounts = bool(self.gaps.damaged or self.gaps.wrapped or self.gaps.unknown)
         self._keyrings = keyrings
         self.aes = keyrings.aes
-        engines = filter(has_names, (*self.mounts.values(), *found.policy_mounts))
+        engines = filter(has_names, (*self.mounts.values(), *collector.policy_mounts))
         self.compared = {mount.engine_folder: mount for mount in engines}
         #: Folder of a versioned engine -> its salt, once it was read.
         self._salts: dict[bytes, bytes] = {}
-        #: By the same folders: the versions that the metadata lists, less those that could be decrypted.
+        #: Folder of a versioned engine -> the number of versions that its metadata lists, minus those that
+        #: could be decrypted.
         self.lacking = Counter[bytes]()
 
     def may_hide(self, mount: Mount) -> bool:
-        """Whether it may have this engine of the other backup where it cannot be read."""
+        """Return whether a mount of the other backup may be in an unreadable part of this one."""
         unknown = self._lacks_mounts and mount.engine_folder not in self.compared
         return unknown or mount.namespace.startswith(tuple(self.gaps.closed))
 
     def may_hide_in(self, namespace: str) -> bool:
-        """Whether it may have a mount in this namespace that cannot be read."""
+        """Return whether this backup may have an unreadable mount in `namespace`."""
         return self._lacks_mounts or namespace.startswith(tuple(self.gaps.closed))
 
     def summaries(self) -> Iterator[SecretSummary]:
-        """Every secret, policy, key, CA, connection and role. Call it once: it also fills `rest`."""
+        """Yield every secret, policy, key, CA, connection and role. Call it once: it fills `non_items`."""
         return self._summaries(self.rest)
 
     def summaries_again(self) -> Iterator[SecretSummary]:
-        """As `summaries`, without counting any gap twice."""
-        counted, self.gaps = self.gaps, Gaps()
+        """Yield the summaries again, without counting any gap twice."""
+        saved_gaps = self.gaps
+        self.gaps = Gaps()
         try:
             yield from self._summaries(None)
         finally:
-            self.gaps = counted
+            self.gaps = saved_gaps
 
     def _summaries(self, rest: AreaReader | None) -> Iterator[SecretSummary]:
-        engine, mount, summarise = b"", None, self._summarise
+        """Yield a summary of each item. All other records go to `non_items`, if that is given."""
+        engine_folder = b""
+        mount = None
+        summarize = self._summarise
         for path, value in read_until(self._source, BEHIND_ALL if rest else _BEHIND_POLICIES):
-            if not engine or not path.startswith(engine):
-                engine = engine_folder_of(path)
-                mount = self.compared.get(engine)
-                summarise = self._summarise_named if mount and named_records(mount) else self._summarise
-            summary = None if mount is None else summarise(mount, path, value)
+            if not engine_folder or not path.startswith(engine_folder):
+                engine_folder = engine_folder_of(path)
+                mount = self.compared.get(engine_folder)
+                summarize = self._summarise_named if mount and named_records(mount) else self._summarise
+            summary = None if mount is None else summarize(mount, path, value)
             if summary is not None:
                 yield summary
             elif rest:
-                rest.take(self.mounts.get(engine), path, value)
+                rest.take(self.mounts.get(engine_folder), path, value)
 
     def read_values(self, wanted: Sorter, *, keep: bool) -> Iterator[tuple[bytes, bytes]]:
-        """For each storage path in `wanted` that has a record: its label there, and the encoded value.
+        """Yield (label, encoded value) for each (storage path, label) in `wanted` that has a record.
 
-        Without `keep`, the value only says whether it can be read.
+        Without `keep_fields`, the encoded value only says whether the record can be read.
         """
         if not len(wanted):
             return
-        records, path, value = read_until(self._source, _BEHIND_POLICIES), b"", b""
-        for place, label in wanted:
-            while path < place:
+        records = read_until(self._source, _BEHIND_POLICIES)
+        path = b""
+        value = b""
+        for wanted_path, label in wanted:
+            while path < wanted_path:
                 path, value = next(records, (_BEHIND_POLICIES, b""))
-            if path == place:
+            if path == wanted_path:
                 data = self._read_value(path, value)
                 fields = msgspec.json.encode(data) if keep and data else b"{}"
                 yield label, msgspec.msgpack.encode((Stock.of(data), fields))
@@ -198,42 +207,48 @@ class ComparedBackup:
         return read_value(self._keyrings, (path, value), Gaps(), versioned=versioned)
 
     def _summarise(self, mount: Mount, path: bytes, value: bytes) -> SecretSummary | None:
+        """Summarize a KV secret or a policy. Return None for other records.
+
+        Also collects the salts of versioned engines, and counts their missing versions.
+        """
         name = mount.unversioned_name(path)
         if name is not None and mount.is_policies:
             if name in INTERNAL_POLICIES:
                 return None
-            # Its record has the time of the last write, too.
+            # Hash the parsed fields, because the record also contains the time of the last write.
             fields = read_policy_value(self._keyrings, (path, value), self.gaps)
             digest = None if fields is None else hashlib.sha256(msgspec.json.encode(fields)).digest()
             return SecretSummary(path, mount, name, 0, digest)
         if name is not None:
-            text = self.gaps.decrypt(self._keyrings, path, value)
-            return SecretSummary(
-                path, mount, name, 0, None if text is None else hashlib.sha256(text).digest()
-            )
-        place = path.removeprefix(mount.folder)
-        if place.startswith(METADATA):
+            plaintext = self.gaps.decrypt(self._keyrings, path, value)
+            digest = None if plaintext is None else hashlib.sha256(plaintext).digest()
+            return SecretSummary(path, mount, name, 0, digest)
+        relative_path = path.removeprefix(mount.folder)
+        if relative_path.startswith(METADATA):
             metadata = read_secret_metadata(self._keyrings, path, value, self.gaps)
             if metadata is None:
                 return SecretSummary(path, mount, "", 0, None)
-            self.lacking[mount.folder] += sum(not each.destroyed for each in metadata.versions)
+            self.lacking[mount.folder] += sum(not version.destroyed for version in metadata.versions)
             digest = hashlib.sha256(self._keyrings.decrypt(path, value) or b"").digest()
             return SecretSummary(path, mount, metadata.name, metadata.current, digest, metadata.find(0))
-        if place == SALT:
+        if relative_path == SALT:
             self._salts[mount.folder] = self.gaps.decrypt(self._keyrings, path, value) or b""
-        elif place.startswith(VERSIONS):  # equal metadata does not show that the values can be read
-            self.lacking[mount.folder] -= self.gaps.decrypt(self._keyrings, path, value) is not None
+        elif relative_path.startswith(VERSIONS):  # equal metadata does not show that the values can be read
+            plaintext = self.gaps.decrypt(self._keyrings, path, value)
+            if plaintext is not None:
+                self.lacking[mount.folder] -= 1
         return None
 
     def _summarise_named(self, mount: Mount, path: bytes, value: bytes) -> SecretSummary | None:
+        """Summarize a key, CA, connection or role. Return None for other records."""
         if (prefix := named_prefix(mount, path)) is None:
             return None
-        text = self.gaps.decrypt(self._keyrings, path, value)
-        digest = None if text is None else hashlib.sha256(text).digest()
-        return SecretSummary(path, mount, api_name(mount, prefix, path, text or b""), 0, digest)
+        plaintext = self.gaps.decrypt(self._keyrings, path, value)
+        digest = None if plaintext is None else hashlib.sha256(plaintext).digest()
+        return SecretSummary(path, mount, api_name(mount, prefix, path, plaintext or b""), 0, digest)
 
     def value_path(self, secret: SecretSummary) -> bytes:
-        """The storage path of a secret's current value. Its engine must have been read."""
+        """Return the storage path of a secret's current value. Its engine must have been read."""
         if secret.mount.unversioned_name(secret.place) is not None:
             return secret.place
         folder = secret.mount.folder
@@ -255,22 +270,23 @@ def compare_secrets(
 
     A secret is left out if one backup cannot read it, its engine or its namespace. The gaps count those.
     """
-    found, compared = Sorter(old.aes), 0
+    differences = Sorter(old.aes)
+    compared = 0
     for before, after in _pairs(old.summaries(), new.summaries()):
         sides = [side for side in (before, after) if side is not None]
-        # A key that is wrapped with the seal still has a name, so it is seen to come and go.
-        by_name = len(sides) == 1 and sides[0].is_opaque
-        unread = not by_name and any(side.digest is None for side in sides)
-        if unread or any(old.may_hide(side.mount) or new.may_hide(side.mount) for side in sides):
+        # A seal-wrapped key still has a readable name, so its addition or removal can be detected.
+        name_suffices = len(sides) == 1 and sides[0].is_opaque
+        unreadable = not name_suffices and any(side.digest is None for side in sides)
+        if unreadable or any(old.may_hide(side.mount) or new.may_hide(side.mount) for side in sides):
             continue
         if any(side.is_below(below) for side in sides):
             compared += 1
             if (change := _change(before, after)) is not None:
-                _add(found, change, before, after)
-    for each in _with_other_stock(old, new, below):
-        _add(found, Change.CHANGED, each.old, each.new)
-    _add_values(found, old, new, keep=values)
-    return Comparison(Repeatable(lambda: _differences(found)), compared)
+                _add(differences, change, before, after)
+    for difference in _with_other_stock(old, new, below):
+        _add(differences, Change.CHANGED, difference.old, difference.new)
+    _add_values(differences, old, new, keep=values)
+    return Comparison(Repeatable(lambda: _differences(differences)), compared)
 
 
 def _add(found: Sorter, change: Change, before: SecretSummary | None, after: SecretSummary | None) -> None:
@@ -280,44 +296,57 @@ def _add(found: Sorter, change: Change, before: SecretSummary | None, after: Sec
 
 
 def _with_other_stock(old: ComparedBackup, new: ComparedBackup, below: str) -> Iterator[Difference]:
-    """Secrets with equal metadata, whose value only one backup has. Reads again if values are missing."""
-    engines, same = {*+old.lacking, *+new.lacking}, Sorter(old.aes)
-    for before, after in _pairs(old.summaries_again(), new.summaries_again()) if engines else ():
-        doubtful = (
-            after is not None and after.digest and after.mount.folder in engines and after.is_below(below)
-        )
-        if doubtful and _change(before, after) is None:
-            _add(same, Change.CHANGED, before, after)
-    _add_values(same, old, new, keep=True)
-    return (each for each in _differences(same) if each.old_value.stock is not each.new_value.stock)
+    """Return the secrets whose metadata is equal, but whose value only one backup has.
+
+    The backups are read a second time only if an engine has missing versions.
+    """
+    incomplete_engines = {*+old.lacking, *+new.lacking}  # unary plus keeps only the positive counts
+    candidates = Sorter(old.aes)
+    if incomplete_engines:
+        for before, after in _pairs(old.summaries_again(), new.summaries_again()):
+            if after is None or not after.digest or after.mount.folder not in incomplete_engines:
+                continue
+            if after.is_below(below) and _change(before, after) is None:
+                _add(candidates, Change.CHANGED, before, after)
+    _add_values(candidates, old, new, keep=True)
+    return (
+        difference
+        for difference in _differences(candidates)
+        if difference.old_value.stock is not difference.new_value.stock
+    )
 
 
 def _add_values(found: Sorter, old: ComparedBackup, new: ComparedBackup, *, keep: bool) -> None:
-    """Add the current values. Without `keep`, only whether the new ones of versioned engines can be read."""
-    of_old, of_new = Sorter(old.aes), Sorter(new.aes)
-    for order, encoded in found:
+    """Add the current value of each side to `differences`.
+
+    Without `keep_fields`, only record whether the new values in versioned engines can be read.
+    """
+    old_paths = Sorter(old.aes)
+    new_paths = Sorter(new.aes)
+    for sort_key, encoded in found:
         _, before, after = _DIFFERENCE.decode(encoded[1:])
         if any(side is not None and side.is_opaque for side in (before, after)):
             continue
         if before is not None and keep:
-            of_old.add(old.value_path(before), order)
+            old_paths.add(old.value_path(before), sort_key)
         if after is not None and (keep or after.state is not None):
-            of_new.add(new.value_path(after), order)
-    for part, backup, wanted in ((_OLD_VALUE, old, of_old), (_NEW_VALUE, new, of_new)):
-        for order, value in backup.read_values(wanted, keep=keep):
-            found.add(order, part + value)
+            new_paths.add(new.value_path(after), sort_key)
+    for tag, backup, wanted in ((_OLD_VALUE, old, old_paths), (_NEW_VALUE, new, new_paths)):
+        for sort_key, value in backup.read_values(wanted, keep=keep):
+            found.add(sort_key, tag + value)
 
 
 def _differences(found: Sorter) -> Iterator[Difference]:
-    for _, same in groupby(found, itemgetter(0)):
-        parts = {part[:1]: part[1:] for _, part in same}
+    """Reassemble each difference from its tagged entries in the sorter."""
+    for _, entries in groupby(found, itemgetter(0)):
+        parts = {part[:1]: part[1:] for _, part in entries}
         values = (_decode_value(parts.get(side)) for side in (_OLD_VALUE, _NEW_VALUE))
         yield Difference(*_DIFFERENCE.decode(parts[_SUMMARIES]), *values)
 
 
 def _decode_value(encoded: bytes | None) -> CurrentValue:
-    stock, fields = _VALUE.decode(encoded) if encoded else (Stock.MISSING, b"{}")
-    return CurrentValue(stock, read_data(fields) or {})
+    status, fields = _VALUE.decode(encoded) if encoded else (Stock.MISSING, b"{}")
+    return CurrentValue(status, read_data(fields) or {})
 
 
 def _change(before: SecretSummary | None, after: SecretSummary | None) -> Change | None:
@@ -331,8 +360,9 @@ def _change(before: SecretSummary | None, after: SecretSummary | None) -> Change
 def _pairs(
     before: Iterator[SecretSummary], after: Iterator[SecretSummary]
 ) -> Iterator[tuple[SecretSummary | None, SecretSummary | None]]:
-    """The secrets of both backups, paired by storage path. Holds one secret of each at a time."""
-    left, right = next(before, None), next(after, None)
+    """Yield the secrets of both backups, paired by storage path. Holds one secret of each at a time."""
+    left = next(before, None)
+    right = next(after, None)
     while left is not None or right is not None:
         if right is None or (left is not None and left.place < right.place):
             yield left, None
@@ -342,10 +372,11 @@ def _pairs(
             right = next(after, None)
         else:
             yield left, right
-            left, right = next(before, None), next(after, None)
+            left = next(before, None)
+            right = next(after, None)
 
 
 def engine_folder_of(path: bytes) -> bytes:
-    """The folder of the engine that a storage path belongs to. Empty for other paths."""
+    """Return the folder of the engine that a storage path belongs to, or b"" if there is none."""
     match = _ENGINE.match(path)
     return match.group() if match else b""

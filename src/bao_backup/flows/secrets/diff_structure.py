@@ -1,4 +1,4 @@
-"""Compares all that is no item in two backups: namespaces, mounts, audit devices and areas."""
+"""Compares the structure of two backups: namespaces, mounts, audit devices and areas."""
 
 from __future__ import annotations
 
@@ -43,11 +43,11 @@ class Location(NamedTuple):
         return self.namespace + self.path
 
     def is_below(self, folder: str) -> bool:
-        """Whether it is below a path, which may be written with or without its namespace."""
+        """Return whether it is below a path, which may be written with or without its namespace."""
         return is_below(str(self), folder) or is_below(self.path, folder)
 
     def contains(self, path: str) -> bool:
-        """Whether such a path is below it."""
+        """Return whether `path`, with or without its namespace, is below this location."""
         return is_below(path, str(self)) or is_below(path, self.path)
 
 
@@ -69,28 +69,26 @@ class _Node(NamedTuple):
     location: Location
     title: str
     settings: dict[str, Any]
-    #: Whether it comes and goes with its namespace.
+    #: Whether it is created and deleted with its namespace.
     built_in: bool = False
 
 
 def compare_structure(old: ComparedBackup, new: ComparedBackup, below: str = "") -> list[StructuralChange]:
-    """The changes that bear on a path, sorted. `compare_secrets` must have read both backups."""
+    """Return the sorted changes that affect a path. `compare_secrets` must have read both backups."""
     changes = [*_compare_nodes(old, new), *_compare_areas(old, new)]
-    return sorted(
-        (
-            change
-            for change in changes
-            for locations in [filter(None, (change.location, change.moved_from))]
-            if any(location.is_below(below) or location.contains(below) for location in locations)
-        ),
-        key=lambda change: (change.location, change.change is not Change.REMOVED),
-    )
+    relevant = []
+    for change in changes:
+        locations = filter(None, (change.location, change.moved_from))
+        if any(location.is_below(below) or location.contains(below) for location in locations):
+            relevant.append(change)
+    return sorted(relevant, key=lambda change: (change.location, change.change is not Change.REMOVED))
 
 
 def has_path(backup: ComparedBackup, path: str) -> bool:
-    """Whether a path names something in a backup, even if there is no item below it."""
-    wholes = [Location(area.namespace, area.path) for area in backup.rest.areas.values() if not area.mount]
-    wholes += (
+    """Return whether a path names something in a backup, even if there is no item below it."""
+    # These are compared only as a whole, so any path inside them may exist.
+    opaque = [Location(area.namespace, area.path) for area in backup.rest.areas.values() if not area.mount]
+    opaque += (
         Location(mount.namespace, mount.path)
         for mount in backup.mounts.values()
         if not has_names(mount) and mount.type != "system"
@@ -100,15 +98,18 @@ def has_path(backup: ComparedBackup, path: str) -> bool:
         *(Location(area.namespace, area.path) for area in backup.rest.areas.values()),
         *(Location(mount.namespace, mount.path) for mount in backup.compared.values()),
     ]
-    return any(whole.contains(path) for whole in wholes) or any(
-        location.is_below(path) for location in locations
-    )
+    if any(location.contains(path) for location in opaque):
+        return True
+    return any(location.is_below(path) for location in locations)
 
 
 def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[StructuralChange]:
-    before, after = _nodes(old), _nodes(new)
+    """Yield the namespaces, mounts and audit devices that were added, removed, moved or changed."""
+    before = _nodes(old)
+    after = _nodes(new)
     for key, node in (before | after).items():
-        subject, location = node.subject, node.location
+        subject = node.subject
+        location = node.location
         if key in before and key in after:
             moved_from = before[key].location if before[key].location != location else None
             if changed := differing(before[key].settings, node.settings):
@@ -117,17 +118,25 @@ def _compare_nodes(old: ComparedBackup, new: ComparedBackup) -> Iterator[Structu
             elif moved_from and not node.built_in:
                 yield StructuralChange(Change.MOVED, subject, location, node.title, moved_from)
             continue
-        change, has, lacks = (Change.ADDED, new, old) if key in after else (Change.REMOVED, old, new)
-        hidden = subject is Subject.AUDIT_DEVICE and lacks.rest.lacks_audit_devices
-        if not (node.built_in or hidden or lacks.may_hide_in(location.namespace)):
-            count = sum(area.count for (folder, _), area in has.rest.areas.items() if folder == key)
-            rest = f"; not compared: {count_in_words(count, 'record')}" if count and key in has.mounts else ""
-            yield StructuralChange(change, subject, location, node.title + rest)
+        change = Change.ADDED if key in after else Change.REMOVED
+        present_in, missing_from = (new, old) if key in after else (old, new)
+        hidden = subject is Subject.AUDIT_DEVICE and missing_from.rest.lacks_audit_devices
+        if node.built_in or hidden or missing_from.may_hide_in(location.namespace):
+            continue
+        count = sum(area.count for (folder, _), area in present_in.rest.areas.items() if folder == key)
+        note = node.title
+        if count and key in present_in.mounts:
+            note += f"; not compared: {count_in_words(count, 'record')}"
+        yield StructuralChange(change, subject, location, note)
 
 
 def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
-    """By what stays the same when they move: their storage folders. Audit devices cannot move."""
-    nodes, collector = {}, backup.collector
+    """Return a backup's namespaces, mounts and audit devices, by a key that survives a move.
+
+    The key is the storage folder. Audit devices cannot move, and use their path.
+    """
+    nodes = {}
+    collector = backup.collector
     for path, folder in collector.namespaces.items():
         if path:
             parent, slash, name = path[:-1].rpartition("/")
@@ -138,14 +147,16 @@ def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
     for folder, entry in collector.all_settings().items():
         mount = backup.mounts[folder]
         subject = Subject.AUTH_METHOD if is_auth(mount) else Subject.ENGINE
-        location, settings = Location(mount.namespace, mount.path), _chosen(entry | entry["config"])
+        location = Location(mount.namespace, mount.path)
+        settings = _chosen(entry | entry["config"])
         settings.pop("config", None)
         if mount.type == "token" and settings.get("token_type") == _DEFAULT_SERVICE:
             del settings["token_type"]
         built_in = mount.is_built_in or mount.type == "token"
         nodes[folder] = _Node(subject, location, f"{mount.type} {subject}", settings, built_in)
     for (namespace, path), device in backup.rest.audit_devices.items():
-        title, settings = f"{device.type} audit device", _chosen(msgspec.structs.asdict(device))
+        title = f"{device.type} audit device"
+        settings = _chosen(msgspec.structs.asdict(device))
         nodes[(namespace + path).encode()] = _Node(
             Subject.AUDIT_DEVICE, Location(namespace, path), title, settings
         )
@@ -153,25 +164,32 @@ def _nodes(backup: ComparedBackup) -> dict[bytes, _Node]:
 
 
 def _chosen(settings: Mapping[str, Any]) -> dict[str, Any]:
-    """Only what is set: an upgraded server adds empty fields."""
+    """Drop the empty settings, because an upgraded server adds such fields."""
     return {name: value for name, value in settings.items() if value}
 
 
 def _compare_areas(old: ComparedBackup, new: ComparedBackup) -> Iterator[StructuralChange]:
+    """Yield a change for each area whose content differs."""
     for key in old.rest.changed_in(new.rest):
-        before, after = old.rest.areas.get(key), new.rest.areas.get(key)
+        before = old.rest.areas.get(key)
+        after = new.rest.areas.get(key)
         area = after or before
         assert area is not None  # noqa: S101 - it differs, so one backup has it
-        if not (before and after) and (old if after else new).may_hide_in(area.namespace):
-            continue
-        counts = [side.count if side else 0 for side in (before, after)]
-        if (area.mount and not (key.folder in old.mounts and key.folder in new.mounts)) and not (
-            area.mount.is_built_in and any(counts)
-        ):
-            continue  # the row of its mount or namespace stands for it
-        mount = new.mounts.get(key.folder)
-        location = Location(mount.namespace, mount.path + key.path) if mount else None
-        location = location or Location(area.namespace, area.path)
-        number = f" ({counts[0]:,} before, {counts[1]:,} after)" if counts[0] != counts[1] else ""
-        note = f"{area.title}{number}; not compared individually"
+        if not (before and after):
+            missing_from = old if after else new
+            if missing_from.may_hide_in(area.namespace):
+                continue
+        old_count = before.count if before else 0
+        new_count = after.count if after else 0
+        mounted_in_both = key.folder in old.mounts and key.folder in new.mounts
+        if area.mount and not mounted_in_both:
+            needs_own_row = area.mount.is_built_in and (old_count or new_count)
+            if not needs_own_row:
+                continue  # the row of its mount or namespace covers it
+        if mount := new.mounts.get(key.folder):
+            location = Location(mount.namespace, mount.path + key.path)
+        else:
+            location = Location(area.namespace, area.path)
+        counts = f" ({old_count:,} before, {new_count:,} after)" if old_count != new_count else ""
+        note = f"{area.title}{counts}; not compared individually"
         yield StructuralChange(Change.CHANGED, Subject.AREA, location, note)

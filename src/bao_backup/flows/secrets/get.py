@@ -1,8 +1,7 @@
-"""Finds secrets in a stored backup, and reads one.
+"""Finds the mount of a path in a stored backup, and reads one secret or storage entry.
 
-Only mounts, namespaces and names are kept in memory. Other data needs another reading of the backup.
-
-Finds the engine of a path in a stored backup, and reads no more of it than that takes.
+Only mounts, namespaces and names are kept in memory. Anything else takes another pass over the backup, which
+stops as early as it can.
 """
 
 from __future__ import annotations
@@ -42,78 +41,87 @@ _BEHIND_ROOT = b"logical/"
 def read_mounts(
     source: SnapshotSource, keyrings: Keyrings, *, everywhere: bool, gaps: Gaps | None = None
 ) -> MountCollector:
-    """The mounts of the root namespace, or of all open namespaces. The latter reads most of the backup.
+    """Read the mounts of the root namespace, or with `everywhere` those of all open namespaces.
 
-    `gaps` gets the closed namespaces, and the mounts that cannot be read.
+    The latter reads most of the backup. Closed namespaces and unreadable mounts are added to `gaps`.
     """
     records = read_until(source, BEHIND_NAMESPACES if everywhere else _BEHIND_ROOT)
     return collect_mounts(records, keyrings, gaps or Gaps())
 
 
 def collect_mounts(records: Iterable[Entry], keyrings: Keyrings, gaps: Gaps) -> MountCollector:
-    """The mounts that these records describe. See `read_mounts`."""
+    """Collect the mounts that these records describe. See `read_mounts`."""
     collector = MountCollector()
-    opened, failed = {b""}, list[Entry]()
+    open_prefixes = {b""}
+    undecrypted = list[Entry]()
     for path, value in records:
         if collector.wants(path):
-            text = keyrings.decrypt(path, value)
-            if text is None:
-                failed.append((path, value))
+            plaintext = keyrings.decrypt(path, value)
+            if plaintext is None:
+                undecrypted.append((path, value))
             else:
-                opened.add(namespace_prefix(path))
-                gaps.unknown += collector.take(path, text)
-    names = {prefix: name for name, prefix in collector.namespaces.items()}
-    for path, value in failed:
+                open_prefixes.add(namespace_prefix(path))
+                gaps.unknown += collector.take(path, plaintext)
+    namespace_by_prefix = {prefix: name for name, prefix in collector.namespaces.items()}
+    for path, value in undecrypted:
         prefix = namespace_prefix(path)
-        if prefix in opened:
+        if prefix in open_prefixes:
             gaps.add(path, value)
-        elif prefix in names:
-            gaps.closed.add(names[prefix])
+        elif prefix in namespace_by_prefix:
+            gaps.closed.add(namespace_by_prefix[prefix])
     return collector
 
 
 def find_mount(collector: MountCollector, namespace: str, path: str) -> tuple[Mount, str]:
-    """The engine that a path is in, and the rest of the path. Raises SecretNotInBackupError.
+    """Return the mount that contains a path, and the rest of the path. Raises SecretNotInBackupError.
 
     As with servers, the path may begin with namespaces below `namespace`.
     """
-    doing, whole = f"find the engine of {path}", namespace + path.lstrip("/")
+    doing = f"find the engine of {path}"
+    full_path = namespace + path.lstrip("/")
     if namespace not in collector.namespaces:
         why = f"there is no namespace {namespace}, or its keys were not provided"
-        ending = f"/{namespace.casefold()}"
-        near = describe_similar(
-            name for name in collector.namespaces if f"/{name.casefold()}".endswith(ending)
+        suffix = f"/{namespace.casefold()}"
+        suggestion = describe_similar(
+            name for name in collector.namespaces if f"/{name.casefold()}".endswith(suffix)
         )
-        raise SecretNotInBackupError(doing, why, hint=near or "bao-backup secrets list shows all namespaces")
-    mounts = (*collector.mounts, *collector.auth_mounts, *collector.policy_mounts)
-    found = [mount for mount in mounts if f"{whole.rstrip('/')}/".startswith(mount.full_path)]
-    if not found:
-        inner = max((name for name in collector.namespaces if f"{whole}/".startswith(name)), key=len)
-        what, others = "KV engines", [mount for mount in mounts if mount.is_kv]
-        if f"{whole}/".startswith(f"{inner}auth/"):
-            what, others = "auth methods", list(collector.auth_mounts)
-        hint = describe_similar(similar_mounts(mounts, path)) or None
-        names = ", ".join(mount.path for mount in others if mount.namespace == inner)
         raise SecretNotInBackupError(
-            doing, f"nothing is mounted at this path; {what}: {names or 'none'}", hint=hint
+            doing, why, hint=suggestion or "bao-backup secrets list shows all namespaces"
         )
-    mount = max(found, key=lambda mount: len(mount.full_path))
-    return mount, whole[len(mount.full_path) :]
+    mounts = (*collector.mounts, *collector.auth_mounts, *collector.policy_mounts)
+    matches = [mount for mount in mounts if f"{full_path.rstrip('/')}/".startswith(mount.full_path)]
+    if not matches:
+        deepest_namespace = max(
+            (name for name in collector.namespaces if f"{full_path}/".startswith(name)), key=len
+        )
+        label = "KV engines"
+        candidates = [mount for mount in mounts if mount.is_kv]
+        if f"{full_path}/".startswith(f"{deepest_namespace}auth/"):
+            label = "auth methods"
+            candidates = list(collector.auth_mounts)
+        hint = describe_similar(similar_mounts(mounts, path)) or None
+        names = ", ".join(mount.path for mount in candidates if mount.namespace == deepest_namespace)
+        raise SecretNotInBackupError(
+            doing, f"nothing is mounted at this path; {label}: {names or 'none'}", hint=hint
+        )
+    mount = max(matches, key=lambda mount: len(mount.full_path))
+    return mount, full_path[len(mount.full_path) :]
 
 
 def is_below(name: str, folder: str) -> bool:
-    """Whether a name is equal to the other one, or in the folder of that name."""
+    """Return whether `name` equals `folder` or is inside it. An empty `folder` matches everything."""
     return not folder or name == folder or name.startswith(folder.rstrip("/") + "/")
 
 
 def read_secret(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int = 0
 ) -> Secret:
-    """One secret of a KV engine, or a policy. `version` 0 means the current one.
+    """Read one secret of a KV engine, or a policy. `version` 0 means the current one.
 
     Raises SecretNotInBackupError, and the errors of `raise_for_gaps` if the secret may be in a gap.
     """
-    doing, gaps = f"read {mount.path}{name}", Gaps()
+    doing = f"read {mount.path}{name}"
+    gaps = Gaps()
     if mount.version == 1 and version > 1:
         raise SecretNotInBackupError(doing, "the engine does not keep versions", hint="omit the version")
     if mount.is_policies:
@@ -131,42 +139,43 @@ def read_secret(
     if metadata is None or (state is not None and not state.destroyed):
         raise_for_gaps(source, gaps, doing)
     error = _missing(doing, mount, name, metadata, version)
-    if (
-        metadata is None
-        and not _is_api_path(mount, name)
-        and (similar := find_similar(source, keyrings, mount, name))
-    ):
-        raise SecretNotInBackupError(doing, error.why, hint=similar)
+    if metadata is None and not _is_api_path(mount, name):
+        suggestion = find_similar(source, keyrings, mount, name)
+        if suggestion:
+            raise SecretNotInBackupError(doing, error.why, hint=suggestion)
     raise error
 
 
 def find_similar(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> str:
-    """For a name that `mount` lacks: a hint with the secrets and folders that it nearly names. May be empty.
+    """Return a hint with the secrets and folders that resemble a missing `name`, or "".
 
     It also searches the engines with this path in other namespaces, so it reads most of the backup.
     """
     gaps = Gaps()
-    every = read_mounts(source, keyrings, everywhere=True, gaps=gaps)
-    namesakes = {
+    collector = read_mounts(source, keyrings, everywhere=True, gaps=gaps)
+    candidates = {
         other.engine_folder: other
-        for other in (*every.mounts, *every.policy_mounts)
+        for other in (*collector.mounts, *collector.policy_mounts)
         if (other.is_kv or other.is_policies) and other.path.casefold() == mount.path.casefold()
     }
-    folders, found = tuple(namesakes), dict[str, None]()
-    for path, value in read_until(source, max(folders)[:-1] + b"0") if folders else ():
+    folders = tuple(candidates)
+    suggestions = dict[str, None]()
+    records = read_until(source, max(folders)[:-1] + b"0") if folders else ()
+    for path, value in records:
         if not path.startswith(folders):
             continue
-        other = next(namesakes[folder] for folder in folders if path.startswith(folder))
-        stored = other.unversioned_name(path)
-        if stored is None and path.startswith(other.folder + METADATA):
+        other = next(candidates[folder] for folder in folders if path.startswith(folder))
+        stored_name = other.unversioned_name(path)
+        if stored_name is None and path.startswith(other.folder + METADATA):
             metadata = read_secret_metadata(keyrings, path, value, gaps)
-            stored = metadata.name if metadata else None
-        if stored and (similar := similar_name(stored, name)):
-            found[other.full_path + similar] = None
-    return describe_similar(found)
+            stored_name = metadata.name if metadata else None
+        if stored_name and (similar := similar_name(stored_name, name)):
+            suggestions[other.full_path + similar] = None
+    return describe_similar(suggestions)
 
 
 def _is_api_path(mount: Mount, name: str) -> bool:
+    """Return whether `name` starts with a segment that only the HTTP API of KV version 2 uses."""
     return mount.version == 2 and name.startswith(("data/", "metadata/"))
 
 
@@ -174,18 +183,20 @@ def _missing(
     doing: str, mount: Mount, name: str, metadata: SecretMetadata | None, version: int
 ) -> SecretNotInBackupError:
     if metadata is None:
-        of_api = _is_api_path(mount, name)
-        other = (
-            "bao-backup secrets history finds a backup that has it; secrets list shows what this backup has"
-        )
-        hint = f"use the same path as for kv get: {mount.path}{name.partition('/')[2]}" if of_api else other
+        if _is_api_path(mount, name):
+            hint = f"use the same path as for kv get: {mount.path}{name.partition('/')[2]}"
+        else:
+            hint = (
+                "bao-backup secrets history finds a backup that has it; secrets list shows what this "
+                "backup has"
+            )
         kind = "policy" if mount.is_policies else "secret"
         return SecretNotInBackupError(doing, f"there is no such {kind}", hint=hint)
     state = metadata.find(version)
     if state is None:
-        kept = ", ".join(str(each.version) for each in metadata.versions)
-        why = f"there is no version {version or metadata.current}; available: {kept}"
-        return SecretNotInBackupError(doing, why if kept else "the secret has metadata, but no version")
+        available = ", ".join(str(listed.version) for listed in metadata.versions)
+        why = f"there is no version {version or metadata.current}; available: {available}"
+        return SecretNotInBackupError(doing, why if available else "the secret has metadata, but no version")
     why = f"version {state.version} was destroyed" if state.destroyed else "the value is missing"
     return SecretNotInBackupError(
         doing, why, hint="use --version N to read another version, or try an older backup"
@@ -195,22 +206,26 @@ def _missing(
 def _find_value(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int, gaps: Gaps
 ) -> tuple[SecretMetadata | None, VersionState | None, Entry | None]:
-    """Metadata, state and record of a version, in one reading. They are stored in this order."""
+    """Return a secret's metadata, and the state and the record of one of its versions.
+
+    One pass is enough, because the metadata is stored before the salt, and the salt before the values.
+    """
     metadata: SecretMetadata | None = None
     state: VersionState | None = None
     unversioned: Entry | None = None
-    own_path, value_path = mount.engine_folder + name.encode(), b""
+    unversioned_path = mount.engine_folder + name.encode()
+    value_path = b""
     for path, value in read_folder(source, mount.engine_folder):
         if path == value_path:
             return metadata, state, (path, value)
-        if path == own_path and version <= 1 and mount.unversioned_name(path) is not None:
+        if path == unversioned_path and version <= 1 and mount.unversioned_name(path) is not None:
             unversioned = path, value
         if mount.version == 1:
-            if path >= own_path:
+            if path >= unversioned_path:
                 break
         elif metadata is None and path.startswith(mount.folder + METADATA):
-            found = read_secret_metadata(keyrings, path, value, gaps)
-            metadata = found if found is not None and found.name == name else None
+            candidate = read_secret_metadata(keyrings, path, value, gaps)
+            metadata = candidate if candidate is not None and candidate.name == name else None
             state = metadata.find(version) if metadata else None
         elif path == mount.folder + SALT and state is not None:
             salt = gaps.decrypt(keyrings, path, value) or b""
@@ -219,34 +234,42 @@ def _find_value(
 
 
 def read_secret_metadata(keyrings: Keyrings, path: bytes, value: bytes, gaps: Gaps) -> SecretMetadata | None:
-    """The metadata in a record below `metadata/`. If there is none, `gaps` counts the record."""
-    text = gaps.decrypt(keyrings, path, value)
-    metadata = None if text is None else read_metadata(text)
-    gaps.unknown += text is not None and metadata is None
+    """Decrypt and parse a record below `metadata/`. On failure, count it in `gaps` and return None."""
+    plaintext = gaps.decrypt(keyrings, path, value)
+    if plaintext is None:
+        return None
+    metadata = read_metadata(plaintext)
+    if metadata is None:
+        gaps.unknown += 1
     return metadata
 
 
 def read_value(keyrings: Keyrings, record: Entry, gaps: Gaps, *, versioned: bool) -> dict[str, Any] | None:
-    """The fields of the secret in a record. If there are none, `gaps` counts the record."""
-    text = gaps.decrypt(keyrings, *record)
-    if text is None:
+    """Decrypt and parse the fields of a secret. On failure, count it in `gaps` and return None."""
+    plaintext = gaps.decrypt(keyrings, *record)
+    if plaintext is None:
         return None
-    data = read_version(text) if versioned else read_data(decompress(text))
-    gaps.unknown += data is None
+    data = read_version(plaintext) if versioned else read_data(decompress(plaintext))
+    if data is None:
+        gaps.unknown += 1
     return data
 
 
 def read_policy_value(keyrings: Keyrings, record: Entry, gaps: Gaps) -> dict[str, Any] | None:
-    """The fields of the policy in a record. If there are none, `gaps` counts the record."""
-    text = gaps.decrypt(keyrings, *record)
-    data = None if text is None else read_policy(text)
-    gaps.unknown += text is not None and data is None
+    """Decrypt and parse the fields of a policy. On failure, count it in `gaps` and return None."""
+    plaintext = gaps.decrypt(keyrings, *record)
+    if plaintext is None:
+        return None
+    data = read_policy(plaintext)
+    if data is None:
+        gaps.unknown += 1
     return data
 
 
 def read_entry(source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str) -> bytes:
-    """One decrypted storage entry of any engine. Raises as `read_secret`."""
-    doing, gaps = f"read {mount.path}{name}", Gaps()
+    """Read and decrypt one storage entry of any engine. Raises like `read_secret`."""
+    doing = f"read {mount.path}{name}"
+    gaps = Gaps()
     for path, value in read_records(source, {mount.folder + name.encode()}):
         text = gaps.decrypt(keyrings, path, value)
         if text is not None:
@@ -275,13 +298,13 @@ def raise_for_gaps(source: SnapshotSource, gaps: Gaps, doing: str) -> None:
 
 
 def read_records(source: SnapshotSource, paths: set[bytes]) -> Iterator[Entry]:
-    """The records at these storage paths. The backup is read up to the last of them."""
+    """Yield the records at these storage paths. Reading stops after the last of them."""
     if paths:
         yield from (entry for entry in read_until(source, max(paths) + b"\0") if entry[0] in paths)
 
 
 def read_folder(source: SnapshotSource, folder: bytes) -> Iterator[Entry]:
-    """The records in a storage folder, which ends with a slash. The rest of the backup is not read."""
+    """Yield the records in a storage folder, which ends with a slash. Reading stops after the folder."""
     for entry in read_until(source, folder[:-1] + b"0"):  # "0" is the character after "/"
         if entry[0].startswith(folder):
             yield entry
@@ -290,9 +313,9 @@ def read_folder(source: SnapshotSource, folder: bytes) -> Iterator[Entry]:
 def locate(
     source: SnapshotSource, keyrings: Keyrings, namespace: str, path: str, warn: Callable[[str], None]
 ) -> tuple[Mount, str]:
-    """The engine of a path, and the name in it. Raises SecretNotInBackupError.
+    """Return the mount that contains a path in a backup, and the name within that mount.
 
-    If there is none, `warn` is told what could not be read.
+    If there is none, pass what could not be read to `warn`, and raise SecretNotInBackupError.
     """
     if not namespace:  # the root's mounts are at the beginning of the backup
         with suppress(SecretNotInBackupError):
@@ -302,8 +325,8 @@ def locate(
     try:
         return find_mount(mounts, namespace, path)
     except SecretNotInBackupError as error:
-        whole = f"{namespace}{path.lstrip('/')}/"
-        if closed := next((each for each in gaps.closed if whole.startswith(each)), None):
+        full_path = f"{namespace}{path.lstrip('/')}/"
+        if closed := next((sealed for sealed in gaps.closed if full_path.startswith(sealed)), None):
             why = f"the namespace {closed} is sealed, and its keys were not provided"
             hint = f"pass --namespace-keys {closed[:-1]}=FILE"
             raise SecretNotInBackupError(error.doing, why, hint=hint) from None
@@ -315,7 +338,10 @@ def locate(
 
 
 def check_named(mount: Mount, *, values: bool = True) -> None:
-    """Raise ConfigurationError unless this is a KV engine or the policies, or only names are wanted."""
+    """Raise ConfigurationError unless the mount is a KV engine or the policies.
+
+    If `values` is false, every mount with named items is accepted.
+    """
     if not (mount.is_kv or mount.is_policies or (has_names(mount) and not values)):
         why = f"the engine at {mount.path} is of type {mount.type}, and only KV engines have named secrets"
         hint = f"policies are under {POLICIES}; " if mount.type == "system" else ""

@@ -1,4 +1,4 @@
-"""Finds in a cluster's backups when the secrets below a path appeared, changed and vanished."""
+"""Searches a cluster's backups for when the secrets below a path appeared, changed and vanished."""
 
 from __future__ import annotations
 
@@ -44,15 +44,15 @@ _OTHER_KEYS = "for backups from before a rekey, also pass the old keys: the key 
 
 @dataclass(frozen=True)
 class History:
-    """What a cluster's backups say about a path."""
+    """The history of a path across a cluster's backups."""
 
     #: The keys of the backups that were opened and verified, oldest first.
     backups: tuple[str, ...]
     #: The other backups, oldest first.
     not_opened: tuple[UnopenedBackup, ...]
-    #: By time and path. They may be millions: each iteration reads them anew from an encrypted file.
+    #: Sorted by time and path. There may be millions, so each iteration rereads an encrypted file.
     changes: Iterable[SecretChange]
-    #: What was left out below the path.
+    #: What was skipped below the path.
     warnings: tuple[str, ...]
 
 
@@ -75,72 +75,79 @@ class _Backup:
 
 @dataclass(frozen=True)
 class HistoryFlow:
-    """Finds histories in a cluster's stores."""
+    """Builds the history of a path from the backups in a cluster's stores."""
 
     store: Readable
     recorder: Recorder
-    #: With any key here, only backups that one of them signed are opened.
+    #: If not empty, only backups signed by one of these keys are opened.
     trusted: Sequence[PublicKey]
     unseal: Callable[[SnapshotSource], Unsealed]
     context: RunContext
-    #: Is told of each backup that is not opened, also if the search ends with an error.
+    #: Called for each backup that is not opened, even if the search ends with an error.
     warn: Callable[[str], None]
-    #: With several targets: by their keys, where the backups are, in place of `store`.
+    #: With several targets: backup key -> its copies, which are read instead of `store`.
     copies: Mapping[str, Copies] = field(default_factory=dict)
 
     def find(self, backups: Sequence[StoredBackup], path: str, *, values: bool = False) -> History:
-        """The history of a path, which begins with its namespace. `backups`: at least one, newest first.
+        """Return the history of `path`, which includes its namespace.
 
-        Raises SecretNotInBackupError if no opened backup has it, and the newest one's error if none opens.
+        `backups` must not be empty, and is ordered newest first. Raises SecretNotInBackupError if no opened
+        backup has the path, and the newest backup's error if none can be opened.
         """
-        every = self._open_all(backups)
-        follower, newest = Follower(path), next((each for each in reversed(every) if each.opened), None)
-        if newest is not None and newest.opened is not None:
+        oldest_first = self._open_all(backups)
+        tracker = Follower(path)
+        newest = next((backup for backup in reversed(oldest_first) if backup.opened), None)
+        if newest is not None:
+            # Start from the newest mounts, so that a moved engine needs no second round.
             with _keeping_error(newest):
-                self._read(newest, follower.look_at)  # so that a moved engine needs no second round
+                self._read(newest, tracker.look_at)
             self._warn_of(newest)
         while True:
-            follower.start_again()
-            if (history := self._walk(every, follower, path, values=values)) is not None:
+            tracker.start_again()
+            history = self._walk(oldest_first, tracker, path, values=values)
+            if history is not None:
                 return history
             self.context.reporter.report("an engine was moved to this path: starting over to follow it")
 
     def _open_all(self, backups: Sequence[StoredBackup]) -> list[_Backup]:
-        """Open the newest backup first, so that people are asked for today's keys, and at once."""
-        every = [_Backup(each, BackupTimes.of(each, None)) for each in backups]
+        """Try to open all backups, and return them oldest first.
+
+        The newest is opened first, so that the user is prompted immediately, and for the current keys.
+        """
+        entries = [_Backup(stored, BackupTimes.of(stored, None)) for stored in backups]
         checks: set[KeyCheck] = set()
-        self.context.reporter.report(f"opening {count_in_words(len(every), 'backup')}")
-        for backup in sorted(every, key=lambda each: each.stored.kind == BREAK_GLASS_KIND):
+        self.context.reporter.report(f"opening {count_in_words(len(entries), 'backup')}")
+        for backup in sorted(entries, key=lambda backup: backup.stored.kind == BREAK_GLASS_KIND):
             self.context.cancellation.raise_if_cancelled()
             with _keeping_error(backup):
                 checks.update(self._open(backup))
-        errors = [each.error for each in every if each.error is not None]
-        if len(errors) == len(every) and len({error.why for error in errors}) == 1:
-            raise errors[0]  # such as wrong keys: once is enough
-        every.reverse()
-        every.sort(key=lambda each: (each.times.latest, each.index))
-        for backup in every:
+        errors = [backup.error for backup in entries if backup.error is not None]
+        if len(errors) == len(entries) and len({error.why for error in errors}) == 1:
+            raise errors[0]  # such as wrong keys: report that only once
+        entries.reverse()
+        entries.sort(key=lambda backup: (backup.times.latest, backup.index))
+        for backup in entries:
             error = backup.error
-            if len(errors) < len(every) and isinstance(error, KeysRefusedError | KeysUnusableError):
+            if len(errors) < len(entries) and isinstance(error, KeysRefusedError | KeysUnusableError):
                 why = f"the backup needs different keys ({error.why})"
                 backup.error = type(error)(error.doing, why, hint=_OTHER_KEYS)
             self._warn_of(backup)
         for warning in _unused_keys(checks):
             self.warn(warning)
-        return every
+        return entries
 
     def _open(self, backup: _Backup) -> tuple[KeyCheck, ...]:
-        """Date and open one backup. Returns the result for each key."""
+        """Open one backup, trying each of its copies. Return the results of checking the keys."""
         copies = self.copies.get(backup.stored.key)
         return read_any([copies] if copies else [], lambda: self._unseal(backup))
 
     def _read(self, backup: _Backup, read: Callable[[SnapshotSource, Keyrings], T]) -> T:
         """Read an open backup. If it fails, open and read its next copy."""
         copies = self.copies.get(backup.stored.key)
-        first = copies and copies.current
+        opened_copy = copies.current if copies else None
 
         def attempt() -> T:
-            if copies and copies.current is not first:
+            if copies and copies.current is not opened_copy:
                 self._unseal(backup)
             assert backup.opened is not None  # noqa: S101 - callers pass only open backups
             return read(*backup.opened)
@@ -148,6 +155,7 @@ class HistoryFlow:
         return read_any([copies] if copies else [], attempt)
 
     def _unseal(self, backup: _Backup) -> tuple[KeyCheck, ...]:
+        """Unseal the current copy of a backup, and set `backup.opened`. Return the key checks."""
         if copies := self.copies.get(backup.stored.key):
             source = copies.open(
                 lambda copy: self._source_of(backup, copy.backup, copy.target.store, copy.target.recorder)
@@ -161,8 +169,12 @@ class HistoryFlow:
     def _source_of(
         self, backup: _Backup, copy: StoredBackup, store: Readable, recorder: Recorder
     ) -> SnapshotSource:
+        """Open one copy of a backup, and set the backup's times and Raft index from its receipt.
+
+        Raises an error if the copy is marked as damaged, or is missing a required signature.
+        """
         key = copy.key
-        # The receipt first: it dates the backup even if that is lost.
+        # Read the receipt first: it dates the backup even if the snapshot is lost.
         listed = Stored(key=key, size=copy.size, modified=copy.modified)
         source = open_source(store, listed, self.context, recorder)
         backup.times = BackupTimes.of(backup.stored, source.receipt)
@@ -175,39 +187,49 @@ class HistoryFlow:
             signer_of(store, source.receipt or read_receipt(store, key), self.trusted)
         return source
 
-    def _walk(self, every: list[_Backup], follower: Follower, path: str, *, values: bool) -> History | None:
-        """Read the open backups, oldest first. None if that has to begin again."""
-        timeline, mounts, skipped, warnings = None, MountCollector(), 0, set[str]()
-        for number, backup in enumerate(every, 1):
-            found = None
+    def _walk(self, backups: list[_Backup], tracker: Follower, path: str, *, values: bool) -> History | None:
+        """Read the open backups, oldest first, and return the history.
+
+        Return None if the tracker discovers an engine that it skipped earlier. The caller must start over.
+        """
+        timeline: Timeline | None = None
+        newest_mounts = MountCollector()
+        skipped = 0  # backups since the last readable one
+        warnings: set[str] = set()
+
+        for number, backup in enumerate(backups, 1):
+            contents = None
             if backup.opened is not None:
                 name = short_name(backup.stored.key)
-                self.context.reporter.report(f"reading backup {number} of {len(every)}: {name}")
-                timeline = timeline or Timeline(
-                    backup.opened.keyrings.aes, self.context.cancellation, values=values
-                )
+                self.context.reporter.report(f"reading backup {number} of {len(backups)}: {name}")
+                if timeline is None:
+                    timeline = Timeline(backup.opened.keyrings.aes, self.context.cancellation, values=values)
                 with _keeping_error(backup):
-                    found = self._read(backup, follower.read)
+                    contents = self._read(backup, tracker.read)
                 self._warn_of(backup)
-            if follower.late:
+            if tracker.late:
                 return None
-            if found is None or timeline is None:
+            if contents is None or timeline is None:
                 skipped += 1
                 continue
-            timeline.add(backup.stored.key, backup.times, found, skipped)
-            mounts, skipped = found.mounts, 0
-            warnings.update(_left_out(mounts, found.closed, path))
-        errors = [each.error for each in every if each.error is not None]
-        if timeline is None or len(errors) == len(every):
+            timeline.add(backup.stored.key, backup.times, contents, skipped)
+            skipped = 0
+            newest_mounts = contents.mounts
+            warnings.update(_left_out(newest_mounts, contents.closed, path))
+
+        errors = [backup.error for backup in backups if backup.error is not None]
+        opened_keys = tuple(backup.stored.key for backup in backups if backup.error is None)
+        if timeline is None or not opened_keys:
             raise errors[-1]
+
         changes = timeline.finish()
         if not changes:
             for warning in sorted(warnings):
                 self.warn(warning)
-            raise _not_found(path, mounts, len(every) - len(errors), len(errors))
-        opened = tuple(each.stored.key for each in every if each.error is None)
-        unopened = tuple(_unopened(each, each.error) for each in every if each.error is not None)
-        return History(opened, unopened, changes, tuple(sorted(warnings)))
+            raise _not_found(path, newest_mounts, len(opened_keys), len(errors))
+
+        not_opened = tuple(_unopened(backup, backup.error) for backup in backups if backup.error is not None)
+        return History(opened_keys, not_opened, changes, tuple(sorted(warnings)))
 
     def _warn_of(self, backup: _Backup) -> None:
         if backup.error is not None:
@@ -216,32 +238,37 @@ class HistoryFlow:
 
 @contextmanager
 def _keeping_error(backup: _Backup) -> Iterator[None]:
-    """An error of one backup makes it a gap in the history."""
+    """Store an error on `backup` instead of raising it, which makes the backup a gap in the history."""
     try:
         yield
     except ExtraMissingError:
         raise
     except (StorageError, VerificationError, ConfigurationError) as error:
-        # A copy: the traceback would keep the frames alive, with their buffers.
+        # Store a copy, because the traceback would keep the frames alive, with their buffers.
         backup.error = type(error)(error.doing, error.why, hint=error.hint, details=error.details)
         backup.opened = None
 
 
 def _unopened(backup: _Backup, error: BaoBackupError) -> UnopenedBackup:
-    key, time = backup.stored.key, backup.times.latest
+    key = backup.stored.key
+    time = backup.times.latest
     return UnopenedBackup(key=key, time=time, reason=error.reason, why=error.why, hint=error.hint)
 
 
 def _unused_keys(checks: set[KeyCheck]) -> Iterator[str]:
-    """Warnings about keys that are wrong for every opened backup. After a rekey, each is wrong for some."""
+    """Yield warnings about the keys that are wrong for every opened backup.
+
+    After a rekey, it is normal for a key to be wrong for some backups.
+    """
     for namespace in sorted({check.namespace for check in checks}):
         wrong = set.intersection(*(set(check.wrong) for check in checks if check.namespace == namespace))
         if wrong:
-            of = f" of the namespace {namespace}" if namespace else ""
-            yield f"{describe_keys(sorted(wrong), 'wrong')} for every opened backup{of}"
+            scope = f" of the namespace {namespace}" if namespace else ""
+            yield f"{describe_keys(sorted(wrong), 'wrong')} for every opened backup{scope}"
 
 
 def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Iterator[str]:
+    """Yield a warning for each sealed namespace, and each mount below `path` that has no history."""
     for name in closed:
         yield f"the sealed namespace {name} is skipped; to open it, pass --namespace-keys {name[:-1]}=FILE"
     for mount in (*mounts.mounts, *mounts.auth_mounts):
@@ -257,12 +284,11 @@ def _left_out(mounts: MountCollector, closed: Iterable[str], path: str) -> Itera
 
 
 def _not_found(path: str, mounts: MountCollector, opened: int, others: int) -> BaoBackupError:
-    """The error for a path without a history. `mounts` are those of the newest opened backup."""
+    """Return the error for a path without a history. `mounts` are those of the newest opened backup."""
     doing = f"find the history of {path}"
     why = f"the path is not in the {count_in_words(opened, 'opened backup')}"
-    why += (
-        f", but may be in the {count_in_words(others, 'backup')} that could not be opened" if others else ""
-    )
+    if others:
+        why += f", but may be in the {count_in_words(others, 'backup')} that could not be opened"
     hint = "check the path and the namespace with bao-backup secrets list, and check --since and --until"
     try:
         mount, name = find_mount(mounts, "", path)

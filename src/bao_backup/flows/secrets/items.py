@@ -1,6 +1,6 @@
-"""Reads the secrets and policies of a backup as items.
+"""Reads the secrets and policies of a backup as restorable items.
 
-Finds what a namespace holds beside its mounts and policies. No restore of items brings that back.
+Also warns about the other contents of a namespace, which `secrets restore` does not restore.
 """
 
 from __future__ import annotations
@@ -30,17 +30,17 @@ from bao_backup.flows.secrets.listing import list_secrets
 from bao_backup.flows.verify.reader import read_chunks, verify_listed
 from bao_backup.flows.verify.source import SnapshotSource
 
-#: Where a tar header has the time of its member.
+#: The position of the modification time in a tar header.
 _MTIME = slice(136, 148)
 
-#: The areas that are restored, wholly or in part -> what is left of them.
+#: The areas that are fully or partly restored -> the part that is not.
 _LEFT_OF = {"sys/policies/password/": "", "sys/quotas/": "the quotas of the whole server"}
 
 
 def read_item(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, name: str, version: int, new_name: str
 ) -> tuple[Secret, Item]:
-    """One secret or policy, and its item under the `new_name`. Raises as `read_secret`."""
+    """Read one secret or policy. Return it with its item, named `new_name`. Raises like `read_secret`."""
     secret = read_secret(source, keyrings, mount, name, version)
     if mount.is_policies:
         return secret, policy_item(new_name, secret.data, source.context.clock.now())
@@ -57,47 +57,50 @@ def read_items(
     *,
     enable: bool = False,
 ) -> Iterator[Item]:
-    """The items below a folder of a KV engine or of the policies. The whole backup is verified first.
+    """Read the items below a folder of a KV engine or of the policies, after verifying the whole backup.
 
-    With `enable`, the engine may be empty, and its own settings are restored elsewhere.
-    Raises SecretNotInBackupError if there is none, and the errors of `raise_for_gaps`.
+    With `enable`, the engine may be empty, and its own settings are restored elsewhere. Raises
+    SecretNotInBackupError if there are no items, and the errors of `raise_for_gaps`.
     """
-    name, gaps = folder.removesuffix("/"), Gaps()
+    name = folder.removesuffix("/")
+    gaps = Gaps()
     name = name.lower() if mount.is_policies else name
-    prefix, doing = f"{name}/" if name else "", f"read {mount.full_path}{folder}"
+    prefix = f"{name}/" if name else ""
+    doing = f"read {mount.full_path}{folder}"
     listed = list_secrets(source, keyrings, mount, name, gaps, values=True)
     raise_if_damaged(source, gaps)
     verify_listed(source)
     for warning in gaps.warnings:
         warn(f"warning: {source.name}: {warning}")
-    first = [each.name for each in islice(listed, 2)]
-    if first in ([], [name]):
+    first_names = [secret.name for secret in islice(listed, 2)]
+    if first_names in ([], [name]):
         raise_for_gaps(source, gaps, doing)
         if enable and not name:
             return iter(())
-        if first:
+        if first_names:
             raise SecretNotInBackupError(doing, "the path is not a folder", hint="remove --recursive")
         hint = find_similar(source, keyrings, mount, name)
         hint = hint or "to find the backups that have it, run bao-backup secrets history"
         raise SecretNotInBackupError(doing, "the backup has nothing at this path", hint=hint)
-    if first[0] == name and not folder.endswith("/"):
+    if first_names[0] == name and not folder.endswith("/"):
         warn(f"warning: {mount.full_path}{name} itself is not in the folder; restore it without --recursive")
     if mount.version == 2 and not (name or enable):
         _warn_of_configuration(source, keyrings, mount, warn)
-    taken, now = taken_at(source), source.context.clock.now()
+    taken = taken_at(source)
+    now = source.context.clock.now()
     return (
-        policy_item(each.name.removeprefix(prefix), each.fields, now)
+        policy_item(secret.name.removeprefix(prefix), secret.fields, now)
         if mount.is_policies
-        else secret_item(each.name.removeprefix(prefix), each.fields, each.metadata, taken)
-        for each in listed
-        if each.name != name
+        else secret_item(secret.name.removeprefix(prefix), secret.fields, secret.metadata, taken)
+        for secret in listed
+        if secret.name != name
     )
 
 
 def _warn_of_configuration(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, warn: Callable[[str], None]
 ) -> None:
-    """Name the settings of the engine itself. A restore leaves them alone: they rule other secrets, too."""
+    """Warn that the engine's own settings are not restored. They also affect other secrets."""
     for record in read_records(source, {mount.folder + b"config"}):
         if settings := engine_settings(keyrings.decrypt(*record) or b""):
             warn(
@@ -107,24 +110,30 @@ def _warn_of_configuration(
 
 
 def taken_at(source: SnapshotSource) -> datetime:
-    """When the snapshot was taken, or a moment later. If it can be, by the clock that dated its secrets."""
-    header, unpacker = b"", zlib.decompressobj(GZIP)
+    """Return when the snapshot was taken, or a moment later.
+
+    The time in its first tar header is preferred, because it comes from the clock that dated the secrets.
+    """
+    header = b""
+    decompressor = zlib.decompressobj(GZIP)
     with closing(read_chunks(source, piece=INPUT_SIZE)) as chunks:
         for chunk in chunks:
-            header += unpacker.decompress(chunk, _MTIME.stop)
+            header += decompressor.decompress(chunk, _MTIME.stop)
             if len(header) >= _MTIME.stop:
                 break
     now = source.context.clock.now()
     seconds = read_octal(header[_MTIME])
-    if seconds:  # they are rounded
+    if seconds:  # tar rounds to whole seconds
         return datetime.fromtimestamp(seconds + 1, UTC)
-    return (source.receipt and source.receipt.finished) or min(source.stored.modified, now)
+    if source.receipt and source.receipt.finished:
+        return source.receipt.finished
+    return min(source.stored.modified, now)
 
 
 def unrestored_warnings(
     source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector, top: str
 ) -> Iterator[str]:
-    """One warning for each namespace from `top` down that has such things in the backup."""
+    """Yield a warning for each namespace at or below `top` that has contents which are not restored."""
     for namespace, titles in sorted(_titles(source, keyrings, mounts).items()):
         if namespace.startswith(top):
             yield (
@@ -135,7 +144,7 @@ def unrestored_warnings(
 
 
 def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) -> dict[str, set[str]]:
-    """By namespace, as `secrets diff` calls them."""
+    """Return the titles of the areas that are not restored, by namespace, as `secrets diff` shows them."""
     reader = AreaReader(keyrings, mounts, Gaps())
     built_in = {mount.engine_folder: mount for mount in mounts.mounts if mount.is_built_in}
     for path, value in read_until(source, BEHIND_ALL):
@@ -154,7 +163,7 @@ def _titles(source: SnapshotSource, keyrings: Keyrings, mounts: MountCollector) 
 
 
 def _is_restorable_quota(keyrings: Keyrings, path: bytes, value: bytes) -> bool:
-    """Such a quota has a row in the plan, or a warning of its own."""
-    return path.startswith(QUOTAS.encode()) and bool(
-        read_quota(path.decode("utf-8", "replace"), keyrings.decrypt(path, value) or b"")
-    )
+    """Return whether a record is a mount or namespace quota, which gets its own plan row or warning."""
+    if not path.startswith(QUOTAS.encode()):
+        return False
+    return read_quota(path.decode("utf-8", "replace"), keyrings.decrypt(path, value) or b"") is not None

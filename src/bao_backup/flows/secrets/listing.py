@@ -34,13 +34,13 @@ from bao_backup.flows.verify.source import SnapshotSource
 
 
 class ListedSecret(NamedTuple):
-    """A name in an engine."""
+    """One entry in the listing of an engine."""
 
     name: str
     stock: Stock
     #: None for an engine without versions.
     metadata: SecretMetadata | None = None
-    #: The current value, if it was asked for and can be read. For keys and roles: only a digest.
+    #: The current value, if it was requested and can be read. For keys and roles: only a digest.
     fields: dict[str, Any] | None = None
 
     def __repr__(self) -> str:
@@ -48,12 +48,12 @@ class ListedSecret(NamedTuple):
 
 
 _METADATA = msgspec.json.Decoder(SecretMetadata)
-#: A sorted secret: its name, its stock, and the JSON of its metadata and of its fields. Empty for none.
+#: A secret in a sorter: its name, its status, and the JSON of its metadata and fields (empty if absent).
 _STORED = msgspec.msgpack.Decoder(tuple[str, Stock, bytes, bytes])
 
 
 class EngineReader:
-    """Takes the records of one engine in their stored order, and adds its secrets to a sorter.
+    """Consumes the records of one engine in storage order, and adds its secrets to a sorter.
 
     A versioned engine stores the metadata first, then its salt, then the values under salted digests. So
     the metadata is sorted by those digests, and joined with the values as they pass.
@@ -62,31 +62,35 @@ class EngineReader:
     def __init__(
         self, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps, found: Sorter, *, values: bool
     ) -> None:
-        self._keyrings, self._mount, self._below, self._gaps = keyrings, mount, below, gaps
-        self._found, self._values = found, values
+        self._keyrings = keyrings
+        self._mount = mount
+        self._below = below
+        self._gaps = gaps
+        self._found = found
+        self._values = values
         self._named = named_records(mount)
         self._folder = below.rstrip("/").encode()
-        #: The storage prefix of the metadata that it reads, and the key that may tell a longer one.
+        #: The storage prefix of the metadata to read, and the name key with which it may be narrowed.
         self._names = mount.folder + METADATA
         self._name_key: bytes | None = None
         self._unsalted = Spill(keyrings.aes)
-        #: The metadata by the storage path of its current value, and the next of them.
+        #: The metadata sorted by the storage path of its current value, and the next such entry.
         self._waiting: Iterator[Pair] = iter(())
         self._next: Pair | None = None
 
     def needs(self, first: bytes, last: bytes) -> bool:
-        """Whether it needs any record between these storage paths. If not, `take` may miss them."""
+        """Return whether any record between these storage paths is needed. If not, they may be skipped."""
         if self._next is not None and self._next[0] <= last:
             return True
         prefixes = [self._mount.engine_folder + self._folder]
         if self._named:
-            prefixes = [self._mount.engine_folder + each.encode() for each in self._named]
+            prefixes = [self._mount.engine_folder + prefix.encode() for prefix in self._named]
         elif self._mount.version == 2:
             prefixes += [self._mount.folder + NAME_KEYS, self._names, self._mount.folder + SALT]
         return any(first <= prefix <= last or first.startswith(prefix) for prefix in prefixes)
 
     def take(self, path: bytes, value: bytes) -> None:
-        """Read the next record of the engine."""
+        """Process the next record of the engine."""
         if self._named:
             self._take_named(path, value)
         elif (name := self._mount.unversioned_name(path)) is not None:
@@ -108,7 +112,7 @@ class EngineReader:
                 self._next = next(self._waiting, None)
 
     def finish(self) -> None:
-        """Add the secrets whose values did not come."""
+        """Add the secrets for which no value record was seen."""
         for metadata in self._unsalted:
             self._add_versioned(metadata, Stock.MISSING)
         while self._next is not None:
@@ -116,9 +120,10 @@ class EngineReader:
             self._next = next(self._waiting, None)
 
     def _take_named(self, path: bytes, value: bytes) -> None:
+        """Add a key, CA, connection or role, with a digest in place of its value."""
         if (prefix := named_prefix(self._mount, path)) is None:
             return
-        # Vault Enterprise wraps keys with the seal. Their names are still known, so that is no gap.
+        # Vault Enterprise seal-wraps keys. Their names are still readable, so that is not a gap.
         gaps = Gaps()
         text = gaps.decrypt(self._keyrings, path, value)
         name = api_name(self._mount, prefix, path, text or b"")
@@ -139,6 +144,7 @@ class EngineReader:
         self._add(name, Stock.of(data), b"", data)
 
     def _take_metadata(self, path: bytes, value: bytes) -> None:
+        """Queue a secret's metadata if it is below the path. Narrow the metadata prefix if possible."""
         text = self._gaps.decrypt(self._keyrings, path, value)
         if text is None:
             return
@@ -149,18 +155,20 @@ class EngineReader:
         if is_below(metadata.name, self._below):
             self._unsalted.add(msgspec.json.encode(metadata))
         if self._name_key is not None:
-            # Other metadata is passed over only if this record shows that the server encrypts names as we do.
-            path_of = partial(metadata_path, self._keyrings.aes, self._name_key, self._mount.folder)
-            if path_of(metadata.name) == path:
-                self._names = path_of(self._folder.decode())
+            # Skip other metadata only if this record confirms that the server encrypts names as we do.
+            storage_path = partial(metadata_path, self._keyrings.aes, self._name_key, self._mount.folder)
+            if storage_path(metadata.name) == path:
+                self._names = storage_path(self._folder.decode())
             self._name_key = None
 
     def _take_salt(self, salt: bytes) -> None:
+        """Sort the queued metadata by the storage paths of the current values, which depend on the salt."""
         by_value = Sorter(self._keyrings.aes)
         for text in self._unsalted:
             metadata = _METADATA.decode(text)
             by_value.add(self._mount.folder + version_path(salt, metadata.name, metadata.current), text)
-        self._unsalted, self._waiting = Spill(self._keyrings.aes), iter(by_value)
+        self._unsalted = Spill(self._keyrings.aes)
+        self._waiting = iter(by_value)
         self._next = next(self._waiting, None)
 
     def _add_versioned(self, metadata: bytes, stock: Stock, data: dict[str, Any] | None = None) -> None:
@@ -173,34 +181,37 @@ class EngineReader:
 
 
 def sorted_secrets(found: Sorter) -> Iterator[tuple[bytes, ListedSecret]]:
-    """What `EngineReader`s have found, by key: the engine's folder, followed by the name."""
-    for key, same in groupby(found, itemgetter(0)):
+    """Yield (key, secret) from the output of `EngineReader`s. The key is engine folder plus name."""
+    for key, entries in groupby(found, itemgetter(0)):
         # During an upgrade to version 2, a name may have both forms. The versioned one counts.
-        name, stock, metadata, fields = max((_STORED.decode(each) for _, each in same), key=itemgetter(2))
+        name, status, metadata, fields = max(
+            (_STORED.decode(entry) for _, entry in entries), key=itemgetter(2)
+        )
         decoded = _METADATA.decode(metadata) if metadata else None
-        yield key, ListedSecret(name, stock, decoded, read_data(fields) if fields else None)
+        yield key, ListedSecret(name, status, decoded, read_data(fields) if fields else None)
 
 
 def list_secrets(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps, *, values: bool = False
 ) -> Repeatable[ListedSecret]:
-    """The secrets or policies below a path of an engine, sorted by name. The backup is read once, now."""
-    found = Sorter(keyrings.aes)
+    """List the secrets or policies below a path, sorted by name. The backup is read once, eagerly."""
+    sorter = Sorter(keyrings.aes)
     below = below.lower() if mount.is_policies else below  # as servers do
-    reader = EngineReader(keyrings, mount, below, gaps, found, values=values)
+    reader = EngineReader(keyrings, mount, below, gaps, sorter, values=values)
     for path, value in read_folder(source, mount.engine_folder):
         reader.take(path, value)
     reader.finish()
-    return Repeatable(lambda: (secret for _, secret in sorted_secrets(found)))
+    return Repeatable(lambda: (secret for _, secret in sorted_secrets(sorter)))
 
 
 def list_entries(
     source: SnapshotSource, keyrings: Keyrings, mount: Mount, below: str, gaps: Gaps
 ) -> Repeatable[ListedSecret]:
-    """The storage entries of any engine whose keys begin with `below`. The backup is read once, now."""
-    found = Spill(keyrings.aes)
+    """List any engine's storage entries whose keys start with `below`. The backup is read once, eagerly."""
+    entries = Spill(keyrings.aes)
     for path, value in read_folder(source, mount.folder):
         name = path[len(mount.folder) :].decode("utf-8", "backslashreplace")
         if name.startswith(below):
-            found.add(msgspec.msgpack.encode((name, Stock.of(gaps.decrypt(keyrings, path, value)), b"", b"")))
-    return Repeatable(lambda: (ListedSecret(*_STORED.decode(each)[:2]) for each in found))
+            status = Stock.of(gaps.decrypt(keyrings, path, value))
+            entries.add(msgspec.msgpack.encode((name, status, b"", b"")))
+    return Repeatable(lambda: (ListedSecret(*_STORED.decode(entry)[:2]) for entry in entries))

@@ -1,7 +1,7 @@
-"""Reads the secrets below one path from one backup after another, each in a single verified pass.
+"""Reads the secrets below one path from successive backups, each in a single verified pass.
 
-An engine is known by its storage folder, so it is followed when it moves, and differs from a new engine at
-its old path.
+An engine is identified by its storage folder. So it is tracked when it moves, and is not confused with a new
+engine at its old path.
 """
 
 from __future__ import annotations
@@ -40,73 +40,83 @@ class Followed(NamedTuple):
 
 
 class Follower:
-    """Follows the engines that have the path in any backup.
+    """Tracks the engines that contain the path in any backup.
 
     Attributes:
-        late: whether it now follows an engine that it passed over in an earlier backup.
+        needs_restart: whether it now tracks an engine that it skipped in an earlier backup.
     """
 
     def __init__(self, path: str) -> None:
-        """`path`: with its namespace, and without a slash at its beginning."""
+        """Track `path`, which includes its namespace and has no leading slash."""
         self._path = path
-        #: Folder of an engine -> the path below it.
+        #: Folder of a tracked engine -> the path to read, relative to the engine.
         self._below: dict[bytes, str] = {}
         self._passed: set[bytes] = set()
-        #: The engines of the backup before. A backup names its namespaces too late for a single pass.
+        #: The engines of the previous backup. A backup stores its namespaces too late for a single pass.
         self._expected: dict[bytes, Mount] | None = None
         self.late = False
 
     def look_at(self, source: SnapshotSource, keyrings: Keyrings) -> None:
-        """Follow the engines that have the path in the root namespace of this backup. Reads its beginning."""
+        """Track the root namespace's engines that contain the path. Reads only the start of the backup."""
         self._expected = self._engines(read_mounts(source, keyrings, everywhere=False))
 
     def read(self, source: SnapshotSource, keyrings: Keyrings) -> Followed:
-        """Read and verify a backup. Raises as `read_chunks`, and if anything of the path cannot be read."""
+        """Read and verify a backup, and return what it holds below the path.
+
+        A second pass is needed if its engines are not the expected ones. Raises like `read_chunks`, and if
+        anything below the path cannot be read.
+        """
         if self._expected is None:
             self.look_at(source, keyrings)
-        expected, below, of_mounts = self._expected or {}, dict(self._below), Gaps()
-        tables, secrets, gaps = self._pass(source, keyrings, expected)
-        mounts = collect_mounts(tables, keyrings, of_mounts)
-        raise_if_damaged(source, of_mounts)
+        expected = self._expected or {}
+        previous_subpaths = dict(self._below)
+        mount_gaps = Gaps()
+        mount_records, secrets, gaps = self._pass(source, keyrings, expected)
+        mounts = collect_mounts(mount_records, keyrings, mount_gaps)
+        raise_if_damaged(source, mount_gaps)
         engines = self._engines(mounts)
-        self._check_mounts(source, of_mounts, engines)
-        if below != self._below or any(_differs(expected.get(key), each) for key, each in engines.items()):
+        self._check_mounts(source, mount_gaps, engines)
+        has_new_engines = any(_differs(expected.get(folder), mount) for folder, mount in engines.items())
+        if previous_subpaths != self._below or has_new_engines:
             del secrets  # frees its memory and its files first
             _, secrets, gaps = self._pass(source, keyrings, engines)
         self._expected = engines
-        self._passed |= {
-            mount.engine_folder for mount in (*mounts.mounts, *mounts.auth_mounts)
-        } - engines.keys()
+        all_folders = {mount.engine_folder for mount in (*mounts.mounts, *mounts.auth_mounts)}
+        self._passed |= all_folders - engines.keys()
         raise_if_damaged(source, gaps)
         _raise_if_unreadable(source, gaps)
-        closed = frozenset(name for name in of_mounts.closed if is_below(name, self._path))
+        closed = frozenset(name for name in mount_gaps.closed if is_below(name, self._path))
         return Followed(engines, secrets, mounts, closed)
 
     def start_again(self) -> None:
         """Prepare for another round through the backups."""
-        self.late, self._expected = False, None
+        self.late = False
+        self._expected = None
         self._passed.clear()
 
     def _engines(self, mounts: MountCollector) -> dict[bytes, Mount]:
-        """The followed engines among these. From now on, that includes those that have the path here."""
-        found = {}
+        """Start tracking the `mounts` that contain the path, and return all tracked ones by folder."""
+        engines = {}
         for mount in filter(has_names, (*mounts.mounts, *mounts.auth_mounts, *mounts.policy_mounts)):
-            folder, below = mount.engine_folder, self._below_of(mount)
-            known = self._below.get(folder)
-            if below is not None and not (known is not None and is_below(below, known)):
-                self.late |= folder in self._passed or known is not None
-                self._below[folder] = below if known is None else ""
+            folder = mount.engine_folder
+            subpath = self._below_of(mount)
+            tracked_subpath = self._below.get(folder)
+            if subpath is not None and (tracked_subpath is None or not is_below(subpath, tracked_subpath)):
+                if folder in self._passed or tracked_subpath is not None:
+                    self.late = True
+                self._below[folder] = subpath if tracked_subpath is None else ""
             if folder in self._below:
-                found[folder] = mount
-        return found
+                engines[folder] = mount
+        return engines
 
     def _below_of(self, mount: Mount) -> str | None:
+        """Return the path relative to `mount`: "" if it covers the whole mount, None if it is outside."""
         if is_below(mount.full_path, self._path):
             return ""
         if not self._path.startswith(mount.full_path):
             return None
-        below = self._path[len(mount.full_path) :]
-        return below.lower() if mount.is_policies else below
+        subpath = self._path[len(mount.full_path) :]
+        return subpath.lower() if mount.is_policies else subpath
 
     def _check_mounts(self, source: SnapshotSource, gaps: Gaps, engines: Mapping[bytes, Mount]) -> None:
         """Raise an error if an engine with the path may be hidden. Its secrets would seem to vanish."""
@@ -122,39 +132,44 @@ class Follower:
     def _pass(
         self, source: SnapshotSource, keyrings: Keyrings, engines: Mapping[bytes, Mount]
     ) -> tuple[list[Entry], Sorter, Gaps]:
-        """The records of all mounts, and the secrets of these engines. Most batches are passed over whole."""
-        tables, secrets, gaps = list[Entry](), Sorter(keyrings.aes), Gaps()
+        """Read all mount records and the secrets of `engines` in one pass. Most batches are skipped."""
+        mount_records = list[Entry]()
+        secrets = Sorter(keyrings.aes)
+        gaps = Gaps()
         readers = deque(
             (folder, EngineReader(keyrings, mount, self._below[folder], gaps, secrets, values=True))
             for folder, mount in sorted(engines.items())
         )
 
-        def reached(last: bytes) -> Iterator[tuple[bytes, EngineReader]]:
-            return takewhile(lambda each: each[0] <= last, readers)
+        def readers_up_to(last: bytes) -> Iterator[tuple[bytes, EngineReader]]:
+            return takewhile(lambda entry: entry[0] <= last, readers)
 
-        def wanted(first: bytes, last: bytes) -> bool:
+        def is_range_needed(first: bytes, last: bytes) -> bool:
+            """Finish the readers of the engines before `first`, and return whether to read this range."""
             while readers and readers[0][0] < first and not first.startswith(readers[0][0]):
                 readers.popleft()[1].finish()
             return not _same_area(first, last) or any(
-                reader.needs(first, last) for _, reader in reached(last)
+                reader.needs(first, last) for _, reader in readers_up_to(last)
             )
 
-        for batch in skim(source, wanted):
+        for batch in skim(source, is_range_needed):
             if not _same_area(batch[0][0], batch[-1][0]):
-                tables += (entry for entry in batch if MountCollector.wants(entry[0]))
-            for folder, reader in reached(batch[-1][0]):
+                mount_records += (entry for entry in batch if MountCollector.wants(entry[0]))
+            for folder, reader in readers_up_to(batch[-1][0]):
                 for path, value in batch:
                     if path.startswith(folder):
                         reader.take(path, value)
         for _, reader in readers:
             reader.finish()
-        return tables, secrets, gaps
+        return mount_records, secrets, gaps
 
 
 def _same_area(first: bytes, last: bytes) -> bool:
-    """Whether both storage paths are in one large area of one namespace. No mount is described there."""
+    """Return whether both storage paths are in one data folder of a namespace, which has no mount records."""
     prefix = namespace_prefix(first)
-    return any(first.startswith(prefix + area) and last.startswith(prefix + area) for area in _LARGE_AREAS)
+    return any(
+        first.startswith(prefix + folder) and last.startswith(prefix + folder) for folder in _LARGE_AREAS
+    )
 
 
 def _differs(expected: Mount | None, mount: Mount) -> bool:

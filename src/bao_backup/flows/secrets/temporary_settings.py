@@ -1,4 +1,4 @@
-"""Turns on the temporary settings of mounts before the writes that need them, and puts them back."""
+"""Enables the temporary settings of mounts before the writes that need them, and reverts them afterwards."""
 
 from __future__ import annotations
 
@@ -23,15 +23,16 @@ class _Progress:
 
 
 class TemporarySettings:
-    """The temporary settings of one restore, and how far the writes that they cover have come."""
+    """The temporary settings of one restore, and the progress of the writes that they cover."""
 
     def __init__(
         self, settings: Sequence[TemporarySetting], cancellation: Cancellation, warn: Callable[[str], None]
     ) -> None:
         self._all = [_Progress(setting) for setting in settings]
-        self._cancellation, self._report = cancellation, warn
+        self._cancellation = cancellation
+        self._report = warn
         self._stage = 0
-        #: Those that should have been put back, and are not.
+        #: A warning for each setting that could not be reverted.
         self._stuck: list[str] = []
 
     def expect(self, path: str, stage: int) -> None:
@@ -41,14 +42,14 @@ class TemporarySettings:
             progress.last_stage = max(stage, progress.last_stage)
 
     def plan(self) -> list[str]:
-        """The warnings for the plan, once all its writes are counted. Writes nothing."""
+        """Return the warnings for the plan, once all its writes are counted. Writes nothing."""
         return [text for progress in self._all for text in progress.setting.plan(progress.unwritten)]
 
     @contextmanager
     def writing(self) -> Iterator[None]:
-        """Put the settings back at the end, also after an error or a cancellation.
+        """Prepare the settings on entry, and revert them on exit, even after an error or a cancellation.
 
-        Raises SecretNotWrittenError if one could not be put back and nothing else has failed.
+        Raises SecretNotWrittenError if one could not be reverted and nothing else has failed.
         """
         try:
             for progress in self._all:
@@ -61,7 +62,7 @@ class TemporarySettings:
             raise SecretNotWrittenError("reset a temporary setting", self._stuck[0])
 
     def begin_stage(self, stage: int) -> None:
-        """Turn on and put back what is due before the writes of this stage."""
+        """Revert the settings that are no longer needed, and enable those that this stage needs."""
         self._cancellation.raise_if_cancelled()
         self._stage = stage
         for progress in self._all:
@@ -70,12 +71,13 @@ class TemporarySettings:
         self._apply_due()
 
     def count_done(self, path: str) -> None:
-        """Count a write that need not be tried again. If it has enabled a mount, protect that at once."""
+        """Count a write that needs no retry. If it enabled a mount, apply that mount's settings now."""
         for progress in self._covering(path):
             progress.unwritten -= 1
         self._apply_due()
 
     def _apply_due(self) -> None:
+        """Enable each setting that has pending writes, covers the current stage, and whose mount exists."""
         for progress in self._all:
             setting = progress.setting
             due = progress.unwritten and setting.first_stage <= self._stage <= progress.last_stage
@@ -87,9 +89,11 @@ class TemporarySettings:
         return (progress for progress in self._all if path.startswith(progress.setting.covers))
 
     def _end(self, progress: _Progress) -> None:
+        """Revert a setting once, unless it must keep clients out of an incomplete restore."""
         if progress.ended:
             return
-        progress.ended, setting = True, progress.setting
+        progress.ended = True
+        setting = progress.setting
         if setting.protects and progress.unwritten:
             self._warn(setting.describe_left("the restore is incomplete"))
             return
@@ -97,9 +101,9 @@ class TemporarySettings:
             why = setting.revert()
         except BaoBackupError as error:  # it must not hide the error that has ended the writes
             why = error.why
-        if why and (text := setting.describe_left(why)):
-            self._stuck.append(text)
-            self._warn(text)
+        if why and (warning := setting.describe_left(why)):
+            self._stuck.append(warning)
+            self._warn(warning)
 
     def _warn(self, text: str) -> None:
         if text:

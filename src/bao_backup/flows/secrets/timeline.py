@@ -1,4 +1,4 @@
-"""Turns what successive backups hold below a path into changes, in bounded memory."""
+"""Turns the contents of a path in successive backups into a list of changes, in bounded memory."""
 
 from __future__ import annotations
 
@@ -30,10 +30,11 @@ from bao_backup.flows.secrets.spill import Repeatable, Sorter
 
 
 class _Known(NamedTuple):
-    """A secret as the last backup had it."""
+    """A secret as of the previous backup."""
 
     state: SecretState
-    #: The JSON of its last change, whose `restore_from` is known only at the next one, and its sort key.
+    #: The JSON of its latest change, and the sort key for that. The change is pending, because its
+    #: `restore_from` is known only at the next change.
     change: bytes
     order: bytes
     #: The backup with its last value, where that is not simply the newest with this state.
@@ -56,61 +57,69 @@ _CHANGE = msgspec.json.Decoder(SecretChange, float_hook=msgspec.Raw)
 
 
 class Timeline:
-    """Takes the opened backups, oldest first. It remembers only the last state of each secret."""
+    """Consumes the opened backups, oldest first. It remembers only the latest state of each secret."""
 
     def __init__(self, aes: AesGcm, cancellation: Cancellation, *, values: bool) -> None:
-        self._aes, self._cancellation, self._values = aes, cancellation, values
-        self._known, self._changes = Sorter(aes), Sorter(aes)
+        self._aes = aes
+        self._cancellation = cancellation
+        self._values = values
+        self._known = Sorter(aes)
+        self._changes = Sorter(aes)
         self._last: _Step | None = None
         self._engines: frozenset[bytes] = frozenset()
 
     def add(self, key: str, times: BackupTimes, found: Followed, not_opened: int) -> None:
         """Compare the next backup with the one before it."""
-        step = _Step(self._last.number + 1 if self._last else 0, key, times, not_opened)
-        known = Sorter(self._aes)
-        for place, stored, new in _pairs(self._known, found.secrets):
+        backup = _Step(self._last.number + 1 if self._last else 0, key, times, not_opened)
+        tracked = Sorter(self._aes)
+        for secret_key, encoded, new in _pairs(self._known, found.secrets):
             self._cancellation.raise_if_cancelled()
-            old = _KNOWN.decode(stored) if stored else None
+            old = _KNOWN.decode(encoded) if encoded else None
             if new is not None:
-                folder = place[: len(place) - len(new.name.encode())]
-                known.add(place, self._compare(step, old, new, found, folder) or stored)
+                folder = secret_key[: len(secret_key) - len(new.name.encode())]
+                tracked.add(secret_key, self._compare(backup, old, new, found, folder) or encoded)
             elif old is not None:
-                self._add_vanished(step, old, place, found)
-        self._known, self._last, self._engines = known, step, frozenset(found.engines)
+                self._add_vanished(backup, old, secret_key, found)
+        self._known = tracked
+        self._last = backup
+        self._engines = frozenset(found.engines)
 
     def finish(self) -> Repeatable[SecretChange]:
-        """All changes, by time and path."""
-        for _, stored in self._known:
+        """Return all changes, sorted by time and path."""
+        for _, encoded in self._known:
             self._cancellation.raise_if_cancelled()
-            self._close(_KNOWN.decode(stored))
+            self._close(_KNOWN.decode(encoded))
         changes = self._changes
         return Repeatable(lambda: _decoded(changes))
 
     def _compare(
         self, step: _Step, old: _Known | None, new: ListedSecret, found: Followed, folder: bytes
     ) -> bytes | None:
-        """The encoded `_Known` after a change. None without one."""
+        """Compare a secret with its previous state. Return its encoded `_TrackedSecret` if it changed."""
         mount = found.engines[folder]
-        place = mount.namespace, mount.path + new.name
-        state = state_of(place, new.metadata, new.fields, step.times.judged)
+        location = mount.namespace, mount.path + new.name
+        state = state_of(location, new.metadata, new.fields, step.times.judged)
         difference = find_change(old.state if old else None, state)
         if difference is None:
             return None
         kind, notes = difference
-        alive = None
+        last_with_value = None
         if self._last is None:
             kind = ChangeKind.FOUND
         elif old is not None:
-            alive = self._close(old)
-            if left := find_newer_value(old.state, state, new.metadata):
-                alive = step.key if state.state != DELETED else None
-                notes += [f"version {left} remains"] if left != state.version else []
+            last_with_value = self._close(old)
+            if remaining_version := find_newer_value(old.state, state, new.metadata):
+                last_with_value = step.key if state.state != DELETED else None
+                if remaining_version != state.version:
+                    notes.append(f"version {remaining_version} remains")
         elif folder not in self._engines and not mount.is_policies:
             notes.append("new engine")
         change = self._change(step, kind, state, ", ".join(notes))
         if self._values and new.fields is not None and (mount.is_kv or mount.is_policies):
             change = replace(change, fields=new.fields)
-        return msgspec.msgpack.encode(_Known(state, msgspec.json.encode(change), _order(step, change), alive))
+        return msgspec.msgpack.encode(
+            _Known(state, msgspec.json.encode(change), _order(step, change), last_with_value)
+        )
 
     def _add_vanished(self, step: _Step, old: _Known, place: bytes, found: Followed) -> None:
         note = ""
@@ -137,7 +146,7 @@ class Timeline:
         )
 
     def _close(self, known: _Known) -> str | None:
-        """Add a change whose state ends with the last backup. Returns the backup to restore it from."""
+        """Emit a change whose state lasted until the previous backup. Return the backup to restore from."""
         source = find_source(known.state, self._last.key if self._last else "", known.alive)
         change = replace(_CHANGE.decode(known.change), restore_from=source)
         self._changes.add(known.order, msgspec.json.encode(change))
@@ -145,24 +154,25 @@ class Timeline:
 
 
 def _pairs(known: Sorter, found: Sorter) -> Iterator[tuple[bytes, bytes, ListedSecret | None]]:
-    """Each key with its encoded `_Known`, which is empty for none, and its secret in the next backup."""
-    both: Iterable[tuple[bytes, bytes | ListedSecret]] = merge(
+    """Yield (key, encoded `_TrackedSecret` or b"", the next backup's secret or None) for each key."""
+    merged: Iterable[tuple[bytes, bytes | ListedSecret]] = merge(
         known, sorted_secrets(found), key=itemgetter(0)
     )
-    for place, same in groupby(both, itemgetter(0)):
-        stored, new = b"", None
-        for _, side in same:
+    for key, entries in groupby(merged, itemgetter(0)):
+        encoded = b""
+        new = None
+        for _, side in entries:
             if isinstance(side, ListedSecret):
                 new = side
             else:
-                stored = side
-        yield place, stored, new
+                encoded = side
+        yield key, encoded, new
 
 
 def _order(step: _Step, change: SecretChange) -> bytes:
-    """In a replaced engine, a path vanishes before it appears."""
-    stays = change.change is not ChangeKind.VANISHED
-    return f"{step.number:09}{change.namespace}\0{change.path}\0{stays:d}".encode()
+    """Return a change's sort key. In a replaced engine, a path vanishes before it appears."""
+    exists = change.change is not ChangeKind.VANISHED
+    return f"{step.number:09}{change.namespace}\0{change.path}\0{exists:d}".encode()
 
 
 def _decoded(changes: Sorter) -> Iterator[SecretChange]:

@@ -1,6 +1,6 @@
-"""The roles of an auth method in a running server (https://openbao.org/api-docs/auth/).
+"""Restores the roles of an auth method to a running server (https://openbao.org/api-docs/auth/).
 
-What an auth method has beside its roles: revocation lists, and the CEL roles of OpenBao's JWT method.
+This includes the revocation lists of the cert method, and the CEL roles of OpenBao's JWT method.
 """
 
 from __future__ import annotations
@@ -41,7 +41,7 @@ _FETCH_REASONS = (Reason('Get "', _NOT_FETCHED), Reason("fetching CRL from", _NO
 
 
 class RoleFolder(ServerFolder):
-    """The roles of the auth method at `engine`, which is of this `kind`. They have no check-and-set."""
+    """The roles of the auth method at `engine`. Roles do not support check-and-set."""
 
     verifies_writes = True
 
@@ -51,21 +51,22 @@ class RoleFolder(ServerFolder):
         self._accepted = AcceptedFields(session, engine, self._folder)
 
     def names(self) -> Iterator[str]:
-        """The names of all roles."""
+        """Return the names of all roles."""
         return iter(self._session.list(self.path(""), optional=self._folder == CEL_ROLES))
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """The fields of a role, with the role id of an AppRole. None if there is no such role."""
+        """Read a role's fields, including an AppRole's role ID. Return None if there is no such role."""
         fields = self._session.read(self.path(name), optional=self._folder == CEL_ROLES)
         if fields is None or self._kind != APPROLE:
             return fields
-        identifier = self._session.read(f"{self.path(name)}/role-id")
-        return None if identifier is None else fields | {ROLE_ID: identifier.get(ROLE_ID)}
+        role_id_response = self._session.read(f"{self.path(name)}/role-id")
+        return None if role_id_response is None else fields | {ROLE_ID: role_id_response.get(ROLE_ID)}
 
     def look(self, item: Item) -> Found:
-        """Compare each field."""
+        """Compare the role with the server's, field by field."""
         fields = self.read(item.name)
-        state, warning = {"fields": fields}, write_warning(item.data, fields)
+        state = {"fields": fields}
+        warning = write_warning(item.data, fields)
         if fields is None:
             return Found(Presence.MISSING, state, self._why_unsupported(item), warning)
         if changed := differing_fields(item.data, fields):
@@ -74,7 +75,7 @@ class RoleFolder(ServerFolder):
         return Found(Presence.SAME, state)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """Servers ask for `update` also for a new certificate or CEL role."""
+        """Return `create` or `update` on the role. New certificate and CEL roles need `update`."""
         creates = found.presence is Presence.MISSING and self._kind != CERT and self._folder != CEL_ROLES
         return [Right(self.path(item.name), "create" if creates else "update")]
 
@@ -83,51 +84,57 @@ class RoleFolder(ServerFolder):
         if unsupported := self._why_unsupported(item):
             return unsupported
         body = request_for(item.data, found.state["fields"])
-        private = (item.data[ROLE_ID],) if ROLE_ID in item.data else ()
-        if refusal := self._session.post(self.path(item.name), body, secrets=private, reasons=_REASONS):
-            return refusal
+        secrets = (item.data[ROLE_ID],) if ROLE_ID in item.data else ()
+        if rejection := self._session.post(self.path(item.name), body, secrets=secrets, reasons=_REASONS):
+            return rejection
         changed = differing_fields(item.data, self.read(item.name) or {})
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def _why_unsupported(self, item: Item) -> str:
-        """A field that the server would ignore may be a restriction, such as `token_strictly_bind_ip`."""
+        """Return why the server cannot store all fields of the role, or "".
+
+        A field that the server would ignore may be a restriction, such as `token_strictly_bind_ip`.
+        """
         return self._accepted.describe(self._accepted.unknown(item.data, DEFAULTS))
 
 
 def find_method(session: Session, place: Place, kind: str) -> Engine:
-    """The auth method at this place, with its whole path. Raises SecretNotWrittenError for another kind."""
+    """Return the auth method at `location`. Raises SecretNotWrittenError if it has another type."""
     doing = f"find the auth method of {place.path} at {session.address}"
     path = place.path.removeprefix(place.namespace)
-    reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
-    if reply.status == 403 and "preflight" in reply.errors():
+    response = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
+    if response.status == 403 and "preflight" in response.errors():
         why = "there is no auth method at that path, or the token has no permission on it"
         raise SecretNotWrittenError(doing, why, hint=place.hint)
-    if reply.status != 200:
-        raise session.refused(doing, reply, f"a permission on {place.path}")
-    found = reply.decode().get("data")
-    if not isinstance(found, dict):
+    if response.status != 200:
+        raise session.refused(doing, response, f"a permission on {place.path}")
+    mount = response.decode().get("data")
+    if not isinstance(mount, dict):
         raise SecretNotWrittenError(doing, NO_SERVER)
-    engine, method = f"{place.namespace}{AUTH}{found.get('path')}", str(found.get("type"))
-    if kind_of(method) != kind:
-        raise SecretNotWrittenError(doing, f"{engine} is of type {method}", hint=place.hint)
+    engine = f"{place.namespace}{AUTH}{mount.get('path')}"
+    actual_type = str(mount.get("type"))
+    if kind_of(actual_type) != kind:
+        raise SecretNotWrittenError(doing, f"{engine} is of type {actual_type}", hint=place.hint)
     roles = RoleFolder(session, engine, kind)
-    if place.folder != roles.path("") and (place.folder != engine or f"{place.path}/" == roles.path("")):
+    in_role_folder = place.folder == roles.path("")
+    directly_in_method = place.folder == engine and f"{place.path}/" != roles.path("")
+    if not (in_role_folder or directly_in_method):
         raise SecretNotWrittenError(
             doing, "this method does not keep its roles at that path", hint=f"use {roles.path('')}"
         )
-    return Engine(engine, method, config=found.get("config") or {})
+    return Engine(engine, actual_type, config=mount.get("config") or {})
 
 
 class CrlFolder(ServerFolder):
-    """The revocation lists of certificate logins. A write only adds to what the server refuses."""
+    """The revocation lists of a cert auth method. A write only ever adds revocations."""
 
     def names(self) -> Iterator[str]:
-        """The names of all lists."""
+        """Return the names of all revocation lists."""
         return iter(self._session.list(self.path("")))
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """The serial numbers of a list, and the URL that the server fetches. None if it is missing."""
-        # A server answers 400 for a list that it lacks.
+        """Read a list's serial numbers and the URL that the server fetches. Return None if it is missing."""
+        # A server responds with 400 for a missing list.
         fields = self._session.read(self.path(name)) if name in self.names() else None
         if fields is None:
             return None
@@ -137,22 +144,22 @@ class CrlFolder(ServerFolder):
         }
 
     def look(self, item: Item) -> Found:
-        """A list is missing as far as the server lacks its serial numbers."""
+        """Compare the serial numbers. The list counts as missing if any of them is not on the server."""
         fields = self.read(item.name)
         if fields is None:
             return Found(Presence.MISSING, {"serials": [], "url": item.data["url"]})
         if fields["url"]:
             return Found(Presence.SAME, note="the server fetches this list itself")
-        if lacking := len({*item.data["serials"]} - {*fields["serials"]}):
+        if missing_count := len({*item.data["serials"]} - {*fields["serials"]}):
             note = (
                 "the server keeps its own list, which is missing "
-                f"{count_in_words(lacking, 'revoked certificate')}"
+                f"{count_in_words(missing_count, 'revoked certificate')}"
             )
             return Found(Presence.MISSING, fields, note)
         return Found(Presence.SAME)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """Servers ask for `update` also for a new list."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` on the list, which servers require even for a new one."""
         return [Right(self.path(item.name), "update")]
 
     def write(self, item: Item, found: Found) -> str:
@@ -168,15 +175,18 @@ class CrlFolder(ServerFolder):
 
 
 def _list_of(serials: Iterable[str]) -> str:
-    """A CRL in PEM. Servers keep only its serial numbers and check no signature, so any key may sign it."""
+    """Build a PEM-encoded CRL with these serial numbers.
+
+    Servers keep only the serial numbers and do not check the signature, so a throwaway key signs it.
+    """
     from cryptography import x509  # noqa: PLC0415 - only certificate logins need it
     from cryptography.hazmat.primitives import hashes, serialization  # noqa: PLC0415
     from cryptography.hazmat.primitives.asymmetric import ec  # noqa: PLC0415
 
     now = datetime.now(UTC)
     revoked = [
-        x509.RevokedCertificateBuilder().serial_number(int(each)).revocation_date(now).build()
-        for each in serials
+        x509.RevokedCertificateBuilder().serial_number(int(serial)).revocation_date(now).build()
+        for serial in serials
     ]
     issuer = x509.Name.from_rfc4514_string("CN=bao-backup")
     builder = x509.CertificateRevocationListBuilder(issuer, now, now, revoked_certificates=revoked)
@@ -185,10 +195,10 @@ def _list_of(serials: Iterable[str]) -> str:
 
 
 def folders_of(session: Session, engine: str, kind: str) -> dict[str, RoleFolder | CrlFolder]:
-    """All that is restorable of an auth method, by the folders of the API."""
-    found: dict[str, RoleFolder | CrlFolder] = {ROLE_FOLDERS[kind]: RoleFolder(session, engine, kind)}
+    """Return a destination for each restorable API folder of an auth method."""
+    folders: dict[str, RoleFolder | CrlFolder] = {ROLE_FOLDERS[kind]: RoleFolder(session, engine, kind)}
     if kind == CERT:
-        found[CRLS] = CrlFolder(session, engine, CRLS)
+        folders[CRLS] = CrlFolder(session, engine, CRLS)
     elif kind == "jwt":
-        found[CEL_ROLES] = RoleFolder(session, engine, kind, CEL_ROLES)
-    return found
+        folders[CEL_ROLES] = RoleFolder(session, engine, kind, CEL_ROLES)
+    return folders

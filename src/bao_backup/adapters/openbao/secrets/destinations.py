@@ -1,4 +1,4 @@
-"""Finds the place in a running server that a path names."""
+"""Resolves a restore location to an engine, a namespace and a `Destination` in a running server."""
 
 from __future__ import annotations
 
@@ -22,30 +22,32 @@ class Engine(msgspec.Struct):
     path: str
     type: str
     options: dict[str, str] | None = None
-    #: Its tuning. Empty while it is yet to be enabled.
+    #: Its tuning. Empty until it is enabled.
     config: dict[str, Any] = {}
 
 
 def find_destination(
     session: Session, place: Place, warn: Callable[[str], None], *, overwrite: bool
 ) -> Destination:
-    """The server's folder at this place. The plan says if its engine has another version than the backup's.
+    """Return the KV or policy folder at `location`, looking up the engine as `kv put` does.
 
-    Raises SecretNotWrittenError if no KV engine would get the secrets. It is the call of `kv put`.
+    The plan reports if the engine has another KV version than the backup's. Raises SecretNotWrittenError if
+    there is no KV engine at the location.
     """
     if place.policies:
         return PolicyFolder(session, place.policies, place.folder.removeprefix(place.policies))
-    found = find_engine(session, place, KV_TYPES, "KV")
-    engine = found.path
+    mount = find_engine(session, place, KV_TYPES, "KV")
+    engine = mount.path
     folder = place.folder.removeprefix(engine)
-    version = 2 if (found.options or {}).get("version") == "2" else 1
+    version = 2 if (mount.options or {}).get("version") == "2" else 1
     mismatch = ""
     if version != place.version:
-        old, new = (f"{engine}{'data/' * (each == 2)}PATH" for each in (place.version, version))
+        old_path = f"{engine}data/PATH" if place.version == 2 else f"{engine}PATH"
+        new_path = f"{engine}data/PATH" if version == 2 else f"{engine}PATH"
         upgrade = f"; to upgrade it, run bao kv enable-versioning {engine}" if version == 1 else ""
         mismatch = (
             f"{engine} is KV version {version}, but the backup's engine is version {place.version}: "
-            f"applications and policies must use {new} instead of {old}"
+            f"applications and policies must use {new_path} instead of {old_path}"
         )
         if place.name:
             mismatch += upgrade
@@ -57,45 +59,48 @@ def find_destination(
 
 
 def find_engine(session: Session, place: Place, types: Collection[str], what: str) -> Engine:
-    """The engine at this place, with its whole path. Raises SecretNotWrittenError for another type."""
+    """Return the engine at `location`, with its full path. Raises SecretNotWrittenError for another type."""
     if session.is_absent(place.path):
         return Engine(place.engine, next(iter(types)), {"version": str(place.version)})
-    doing, path = (
-        f"find the engine of {place.path} at {session.address}",
-        place.path.removeprefix(place.namespace),
-    )
-    reply = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
-    missing = SecretNotWrittenError(
+    doing = f"find the engine of {place.path} at {session.address}"
+    path = place.path.removeprefix(place.namespace)
+    response = session.call(doing, "GET", f"{place.namespace}sys/internal/ui/mounts/{path}")
+    not_found = SecretNotWrittenError(
         doing, f"there is no {what} engine at {place.engine or place.path}", hint=place.hint
     )
-    if reply.status == 403 and "preflight" in reply.errors():
+    if response.status == 403 and "preflight" in response.errors():
         raise SecretNotWrittenError(
-            doing, f"{missing.why}, or the token has no permission on that path", hint=place.hint
+            doing, f"{not_found.why}, or the token has no permission on that path", hint=place.hint
         )
-    if reply.status != 200:
-        raise session.refused(doing, reply, f"a permission on {place.path}")
+    if response.status != 200:
+        raise session.refused(doing, response, f"a permission on {place.path}")
     try:
-        found = msgspec.convert(reply.decode().get("data"), Engine)
+        mount = msgspec.convert(response.decode().get("data"), Engine)
     except msgspec.ValidationError:
         raise SecretNotWrittenError(doing, NO_SERVER) from None
-    engine = place.namespace + found.path
-    if not f"{place.path}/".startswith(engine) and found.path.startswith(place.namespace):
-        engine = found.path  # an engine of a namespace below the asked one has its whole path
-    if found.type not in types or place.engine not in ("", engine):
-        raise missing
+    engine = place.namespace + mount.path
+    if not f"{place.path}/".startswith(engine) and mount.path.startswith(place.namespace):
+        engine = mount.path  # the server returns the full path for an engine in a child namespace
+    if mount.type not in types or place.engine not in ("", engine):
+        raise not_found
     if not place.folder.startswith(engine):
         raise SecretNotWrittenError(doing, "the path names an engine, not a secret", hint=f"use {engine}")
-    return Engine(engine, found.type, found.options, found.config)
+    return Engine(engine, mount.type, mount.options, mount.config)
 
 
 def find_namespace(session: Session, place: Place, engine: str) -> str:
-    """The namespace of the engine that `find_engine` found. Its path does not show where that ends."""
+    """Return the namespace of an engine from `find_engine`.
+
+    The engine's path does not show where the namespace ends, so each prefix is tried, longest first.
+    """
+    if place.engine:
+        return place.namespace
     namespace = engine
-    while not place.engine and len(namespace := namespace[: namespace.rfind("/", 0, -1) + 1]) > len(
-        place.namespace
-    ):
+    while True:
+        namespace = namespace[: namespace.rfind("/", 0, -1) + 1]  # drop the last segment
+        if len(namespace) <= len(place.namespace):
+            return place.namespace
         doing = f"find the namespace of {engine} at {session.address}"
         path = f"{namespace}sys/internal/ui/mounts/{engine.removeprefix(namespace)}"
         if session.call(doing, "GET", path).status == 200:
             return namespace
-    return place.namespace

@@ -1,4 +1,4 @@
-"""What all folders of items in a running server have in common."""
+"""The base classes of all destinations: folders of items in a running server."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from bao_backup.core.secrets.item import Item
 from bao_backup.core.secrets.plan import Found, Presence, Right
 from bao_backup.ports.secrets import Destination
 
-#: In a name, it stands before the whole path of something that an engine needs, and that is not in it.
+#: In an item's name, this precedes the full path of a dependency that is outside the item's engine.
 OUTSIDE = "\1"
 
 
@@ -25,7 +25,7 @@ class ServerFolder(ABC):
     Args:
         session: the server.
         engine: the path of the engine with its namespace, such as "team/secret/".
-        folder: what stands before each name in the engine, such as "app/".
+        folder: the prefix of each name in the engine, such as "app/".
     """
 
     #: Whether `write` reads the item back itself, because a later step of it depends on the outcome.
@@ -37,29 +37,30 @@ class ServerFolder(ABC):
         self._folder = folder
 
     def path(self, name: str) -> str:
-        """The path of an item, as `kv get` takes it."""
+        """Return the path of an item, in the form that `kv get` takes."""
         return self._engine + self._folder + name
 
     @abstractmethod
     def look(self, item: Item) -> Found:
         """See `Destination`."""
 
-    def read_back(self, item: Item, seen: Found) -> str:  # noqa: ARG002 - the port's
-        """Look at it again: servers accept fields and values that they do not store."""
+    def read_back(self, item: Item, seen: Found) -> str:  # noqa: ARG002 - required by the port
+        """Compare the item again after a write, since servers accept fields that they do not store."""
         if self.verifies_writes:
             return ""
-        found = self.look(item)
-        if found.presence in (Presence.SAME, Presence.NOT_COMPARED):
+        current = self.look(item)
+        if current.presence in (Presence.SAME, Presence.NOT_COMPARED):
             return ""
-        outcome = "is missing" if found.presence is Presence.MISSING else "reads back differently"
-        return f"the server accepted it, but it {outcome}" + (found.note and f": {found.note}")
+        outcome = "is missing" if current.presence is Presence.MISSING else "reads back differently"
+        detail = f": {current.note}" if current.note else ""
+        return f"the server accepted it, but it {outcome}{detail}"
 
     def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
-        """Those of these rights that the token does not have."""
+        """Return the `capabilities` that the token does not have."""
         return self._session.lacking(rights)
 
     def _walk(self, top: str) -> Iterator[str]:
-        """The names below a folder of the API, relative to it."""
+        """Yield the names below an API folder, relative to it."""
         folders = [""]
         while folders:
             folder = folders.pop()
@@ -77,14 +78,15 @@ class Folders(ServerFolder):
         self, session: Session, engine: str, folders: Mapping[str, Destination], listed: Sequence[str] = ()
     ) -> None:
         super().__init__(session, engine, "")
-        self._folders, self._listed = folders, listed
+        self._folders = folders
+        self._listed = listed
 
     def path(self, name: str) -> str:
-        """The path of an item at the server."""
+        """Return the path of an item on the server."""
         return super().path(name).rpartition(OUTSIDE)[2]
 
     def names(self) -> Iterator[str]:
-        """The names in the `listed` folders. By default, all are."""
+        """Yield the names in the `listed` folders, or by default in all folders."""
         return (
             prefix + name
             for prefix in self._listed or self._folders
@@ -92,30 +94,31 @@ class Folders(ServerFolder):
         )
 
     def look(self, item: Item) -> Found:
-        """As its folder."""
+        """Delegate to the item's folder."""
         folder, inner = self._find(item)
         return folder.look(inner)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """As its folder."""
+        """Delegate to the item's folder."""
         folder, inner = self._find(item)
         return folder.rights(inner, found)
 
     def write(self, item: Item, found: Found) -> str:
-        """As its folder."""
+        """Delegate to the item's folder."""
         folder, inner = self._find(item)
         return folder.write(inner, found)
 
     def read_back(self, item: Item, seen: Found) -> str:
-        """As its folder."""
+        """Delegate to the item's folder."""
         folder, inner = self._find(item)
         return folder.read_back(inner, seen)
 
     def _find(self, item: Item) -> tuple[Destination, Item]:
-        prefix = max((each for each in self._folders if item.name.startswith(each)), key=len)
+        """Return the folder with the longest matching prefix, and the item with its name relative to that."""
+        prefix = max((candidate for candidate in self._folders if item.name.startswith(candidate)), key=len)
         return self._folders[prefix], replace(item, name=item.name.removeprefix(prefix))
 
 
 def digest_of(fields: Mapping[str, Any]) -> str:
-    """What shows a change of an item that has no versions."""
+    """Return a digest of an item's fields, to detect changes where there are no versions."""
     return hashlib.sha256(msgspec.json.encode(fields, order="sorted")).hexdigest()

@@ -18,12 +18,14 @@ from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
 from bao_backup.core.secrets.roles import AUTH
 
 IDENTITY = "identity/"
-_ENTITY_ALIASES, _GROUP_ALIASES, _MFA_RULES = "entity-alias", "group-alias", "mfa/login-enforcement/"
+_ENTITY_ALIASES = "entity-alias"
+_GROUP_ALIASES = "group-alias"
+_MFA_RULES = "mfa/login-enforcement/"
 _ACCESSORS = "auth_method_accessors"
 
 
 class LiveMount(NamedTuple):
-    """What tells a mount from an earlier one at the same path."""
+    """The attributes that distinguish a mount from an earlier one at the same path."""
 
     accessor: str = ""
     local: bool = False
@@ -31,18 +33,18 @@ class LiveMount(NamedTuple):
 
 
 def find_live_mount(session: Session, namespace: str, path: str) -> LiveMount:
-    """The mount at a whole path. It has no accessor while it is yet to be enabled.
+    """Look up the mount at a full path. Its accessor is empty if it is not enabled yet.
 
-    Any permission in the mount suffices. Raises SecretNotWrittenError.
+    Any capability within the mount is enough. Raises SecretNotWrittenError.
     """
     if session.is_absent(path):
         return LiveMount()
-    inner = path.removeprefix(namespace)
-    found = session.read(f"{namespace}sys/internal/ui/mounts/{inner}", optional=True)
-    if found is None:
-        table = session.read(f"{namespace}sys/{'auth' if inner.startswith(AUTH) else 'mounts'}") or {}
-        found = table.get(inner.removeprefix(AUTH)) or {}
-    return LiveMount(found.get("accessor", ""), bool(found.get("local")), found.get("type", ""))
+    relative_path = path.removeprefix(namespace)
+    entry = session.read(f"{namespace}sys/internal/ui/mounts/{relative_path}", optional=True)
+    if entry is None:
+        table = session.read(f"{namespace}sys/{'auth' if relative_path.startswith(AUTH) else 'mounts'}") or {}
+        entry = table.get(relative_path.removeprefix(AUTH)) or {}
+    return LiveMount(entry.get("accessor", ""), bool(entry.get("local")), entry.get("type", ""))
 
 
 class ServerDirectory:
@@ -51,28 +53,37 @@ class ServerDirectory:
     def __init__(
         self, session: Session, namespace: str, stored: StoredIdentities, *, restores: bool, overwrites: bool
     ) -> None:
-        """`restores`, `overwrites`: whether the same restore writes missing policies, and changed ones."""
-        self._session, self._namespace, self._stored = session, namespace, stored
-        self._restores, self._overwrites = restores, restores and overwrites
+        """Create the directory.
+
+        `restores` says whether the same restore creates missing policies, and `overwrites` whether it also
+        replaces changed ones.
+        """
+        self._session = session
+        self._namespace = namespace
+        self._stored = stored
+        self._restores = restores
+        self._overwrites = restores and overwrites
         self._engine = namespace + IDENTITY
         self._read: dict[str, dict[str, Any] | None] = {}
         self._denials: dict[Right, str] = {}
 
     def survey(self) -> Survey:
-        """List the aliases and MFA rules. What cannot be read is None, with the reason."""
-        survey = Survey(self, None, None, self._denied)
+        """List the aliases and MFA rules. A list that cannot be read is None, with the reason."""
+        identities = Survey(self, None, None, self._denied)
         if table := self._get(f"{self._namespace}sys/auth"):
-            survey = survey._replace(enabled={method.get("accessor", "") for method in table.values()})
+            identities = identities._replace(
+                enabled={method.get("accessor", "") for method in table.values()}
+            )
         try:
             aliases = [*_list_aliases(self._session, self._engine, of_group=False)]
             aliases += _list_aliases(self._session, self._engine, of_group=True)
-            survey = survey._replace(aliases=aliases)
+            identities = identities._replace(aliases=aliases)
         except SecretNotWrittenError as error:
-            survey = survey._replace(why_no_aliases=error.why)
+            identities = identities._replace(why_no_aliases=error.why)
         try:
-            return survey._replace(mfa_rules=[*self._mfa_rules()])
+            return identities._replace(mfa_rules=[*self._mfa_rules()])
         except SecretNotWrittenError as error:
-            return survey._replace(why_no_mfa_rules=error.why)
+            return identities._replace(why_no_mfa_rules=error.why)
 
     def entity(self, identifier: str) -> Identity | None:
         """See `Directory`."""
@@ -95,7 +106,7 @@ class ServerDirectory:
         return self._lacks(f"{self._engine}group/id/{identifier}")
 
     def lacks_policy(self, name: str) -> bool:
-        """See `LiveDirectory`. One that the backup lacks, too, has restricted nobody."""
+        """See `LiveDirectory`. A policy that is not in the backup either never restricted anyone."""
         if self._restores or not self._stored.policy(name):
             return False
         return self._lacks(f"{self._namespace}{POLICIES}{name}")
@@ -106,6 +117,7 @@ class ServerDirectory:
         return "" if self._get(folder + alias.owner) else f"the token lacks read on {folder}*"
 
     def _lacks(self, path: str) -> bool:
+        """Return whether nothing is at `path`, as opposed to the token being denied."""
         return self._get(path) is None and not self._why_denied(Right(path, "read"))
 
     def _get(self, path: str) -> dict[str, Any] | None:
@@ -114,7 +126,7 @@ class ServerDirectory:
         return self._read[path]
 
     def _mfa_rules(self) -> Iterator[MfaRule]:
-        # A list also has the rules of other namespaces, which are not found here.
+        # The list includes the rules of other namespaces, which cannot be read here.
         for name in self._session.list(self._engine + _MFA_RULES):
             if fields := self._session.read(self._engine + _MFA_RULES + name):
                 identities = _texts(fields, "identity_entity_ids") + _texts(fields, "identity_group_ids")
@@ -126,6 +138,7 @@ class ServerDirectory:
         return self._why_denied(Right(self._engine + _write_path(subject), "update"))
 
     def _why_denied(self, right: Right) -> str:
+        """Return why the token cannot use a capability, or "" if it can. The result is cached."""
         if right not in self._denials:
             try:
                 self._denials[right] = f"the token lacks {right}" if self._session.lacking([right]) else ""
@@ -135,33 +148,36 @@ class ServerDirectory:
 
 
 def alias_item(namespace: str, method: Method, alias: Alias) -> Item:
-    """The item that binds an alias to the method. Its name is the path of the old alias."""
+    """Return the item that binds an alias to the method. Its name is the path of the old alias."""
     body: dict[str, Any] = {"name": alias.name, "canonical_id": alias.owner}
     if alias.of_group:
-        body["id"], who = alias.id, f"the group {alias.name}"
+        body["id"] = alias.id
+        subject = f"the group {alias.name}"
     else:
         body["custom_metadata"] = dict(alias.custom_metadata or {})
-        who = f"the login {alias.name}" if method.role_ids is None else "an AppRole"
+        subject = f"the login {alias.name}" if method.role_ids is None else "an AppRole"
     return Item(
         f"{namespace}{IDENTITY}{_write_path(alias)}/id/{alias.id}",
         body,
         {"methods": {method.path: method.old_accessor}},
-        note=f"rebinds {who} of {method.path} to its {'external group' if alias.of_group else 'entity'}",
+        note=f"rebinds {subject} of {method.path} to its {'external group' if alias.of_group else 'entity'}",
         stage=Stage.BASIS,
     )
 
 
 def mfa_item(namespace: str, methods: Iterable[Method], rule: MfaRule) -> Item:
-    """The item that makes an MFA rule apply to these methods again."""
-    old = {method.path: method.old_accessor for method in methods}
-    note = f"reapplies the MFA rule to {', '.join(old)}"
-    if {*rule.accessors} - {*old.values()}:
+    """Return the item that makes an MFA rule apply to these methods again."""
+    old_accessors = {method.path: method.old_accessor for method in methods}
+    note = f"reapplies the MFA rule to {', '.join(old_accessors)}"
+    if {*rule.accessors} - {*old_accessors.values()}:
         note += "; the server removes any other disabled methods from the rule"
-    return Item(namespace + IDENTITY + _write_path(rule), {}, {"methods": old}, note=note, stage=Stage.BASIS)
+    return Item(
+        namespace + IDENTITY + _write_path(rule), {}, {"methods": old_accessors}, note=note, stage=Stage.BASIS
+    )
 
 
 class Binder(ServerFolder):
-    """Writes the items of `alias_item` and `mfa_item` in one namespace. Only missing bindings have one."""
+    """Writes the items from `alias_item` and `mfa_item`, which are one namespace's missing bindings."""
 
     #: An MFA rule is read back. An alias has no field that a server could ignore.
     verifies_writes = True
@@ -174,29 +190,31 @@ class Binder(ServerFolder):
         self._owners: dict[tuple[str, str], str] | None = None
 
     def names(self) -> Iterator[str]:
-        """None."""
+        """Return no names: bindings are not listed."""
         return iter(())
 
-    def look(self, item: Item) -> Found:  # noqa: ARG002 - the port's
-        """`write` checks again itself."""
+    def look(self, item: Item) -> Found:  # noqa: ARG002 - required by the port
+        """Always report the binding as missing. `write` checks for conflicts itself."""
         return Found(Presence.MISSING, guarded=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """None: a binding that the token may not write has no item."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return no capabilities: only bindings that the token may write get an item."""
         return ()
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """Bind to the accessors that the methods have now."""
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+        """Bind an alias or an MFA rule to the current accessors of its methods."""
         try:
             return self._bind(item)
         except SecretWriteUnknownError as error:  # only a new plan reads bindings
             return f"the server may not have stored it ({error.why}); rerun the command to find out"
 
     def _bind(self, item: Item) -> str:
+        """Write one alias or MFA rule. Return why that failed, or ""."""
         accessors = {old: self._accessor(path) for path, old in item.settings["methods"].items()}
         if item.name.startswith(_MFA_RULES):
             return self._write_mfa_rule(self.path(item.name), accessors)
-        (accessor,), folder = accessors.values(), item.name.partition("/")[0]
+        (accessor,) = accessors.values()
+        folder = item.name.partition("/")[0]
         # The server would take an alias of this name away from the entity that has it.
         if folder == _ENTITY_ALIASES and (owner := self._owner(accessor, item.data["name"])):
             return "" if owner == item.data["canonical_id"] else CONFLICT
@@ -210,7 +228,10 @@ class Binder(ServerFolder):
             return self._accessors[method]
 
     def _owner(self, accessor: str, name: str) -> str:
-        """The entity that has an alias. The first write lists them again: the plan may be old by then."""
+        """Return the ID of the entity that has this alias, or "".
+
+        The first call lists the aliases again, because the plan may be stale by then.
+        """
         with self._lock:
             if self._owners is None:
                 aliases = _list_aliases(self._session, self._engine, of_group=False)
@@ -218,24 +239,32 @@ class Binder(ServerFolder):
             return self._owners.get((accessor, name.lower()), "")
 
     def _write_mfa_rule(self, path: str, accessors: dict[str, str]) -> str:
-        """A server refuses a rule that names a disabled method, so such accessors go."""
+        """Add the new `accessors` (old -> new) to an MFA rule. Return why that failed, or "".
+
+        The accessors of disabled methods are removed, because a server rejects a rule that contains one.
+        """
         rule = self._session.read(path)
         if rule is None:
             return CONFLICT
-        named = _texts(rule, _ACCESSORS)
+        current_accessors = _texts(rule, _ACCESSORS)
         if table := self._session.read(f"{self._namespace}sys/auth", optional=True):
             enabled = {method.get("accessor") for method in table.values()}
-            attempts = [[accessor for accessor in named if accessor in enabled]]
-        else:  # only the server's refusal shows whether the old method still exists
-            attempts = [[*named], [accessor for accessor in named if accessor not in accessors]]
+            attempts = [[accessor for accessor in current_accessors if accessor in enabled]]
+        else:  # only a rejected write shows that the old method no longer exists
+            attempts = [
+                [*current_accessors],
+                [accessor for accessor in current_accessors if accessor not in accessors],
+            ]
         for kept in attempts:
             wanted = [*dict.fromkeys([*kept, *accessors.values()])]
             body = {"mfa_method_ids": rule.get("mfa_method_ids"), _ACCESSORS: wanted}
-            if not (refusal := self._session.post(path, body, secrets=())):
+            if not (rejection := self._session.post(path, body, secrets=())):
                 stored = _texts(self._session.read(path) or {}, _ACCESSORS)
                 return "" if {*wanted} <= {*stored} else "the server did not store the new accessor"
         return (
-            refusal if table else f"{refusal}; finding that accessor needs read on {self._namespace}sys/auth"
+            rejection
+            if table
+            else f"{rejection}; finding that accessor needs read on {self._namespace}sys/auth"
         )
 
 
@@ -254,6 +283,7 @@ def _list_aliases(session: Session, engine: str, *, of_group: bool) -> Iterator[
 
 
 def _write_path(subject: Alias | MfaRule) -> str:
+    """Return the path in the identity engine to which an alias or an MFA rule is written."""
     if isinstance(subject, MfaRule):
         return _MFA_RULES + subject.name
     return _GROUP_ALIASES if subject.of_group else _ENTITY_ALIASES

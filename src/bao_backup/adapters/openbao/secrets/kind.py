@@ -1,8 +1,10 @@
-"""The interface of a kind of engine: its parts are listed, read, compared and written.
+"""The base classes for restoring one kind of engine, such as PKI or transit.
 
-A kind is one file in `kinds`. No note, refusal or error may hold a private key or a password.
+An `EngineKind` consists of `EnginePart`s, which load items from a backup, compare them and write them. The
+kinds are in `kinds`. No note or error message may contain a private key or a password.
 
-Finds the fields of an item that a server would ignore: the other product's, or a newer version's.
+`AcceptedFields` detects the fields that a server would ignore, because they belong to the other product or to
+a newer version.
 """
 
 from __future__ import annotations
@@ -34,33 +36,36 @@ class StoredEngine(Protocol):
     mount: Mount
 
     def records(self, folder: str) -> Iterator[tuple[str, bytes]]:
-        """The opened records in a storage folder, such as "policy/", sorted. Empty for an unreadable one."""
+        """Yield the sorted (name, plaintext) records in a folder like "policy/". Unreadable ones are b""."""
         ...
 
     def record(self, name: str) -> bytes | None:
-        """One opened record. Empty if it is unreadable, None if there is none."""
+        """Return one record's plaintext: b"" if it is unreadable, None if it does not exist."""
         ...
 
     def served(self) -> Session:
-        """A root session with a throwaway server that has the backup. The first call starts it."""
+        """Return a root session with a scratch server that holds the backup. The first call starts it."""
         ...
 
 
 class Part(ServerFolder, ABC):
     """A folder of an engine's API, such as "keys/", or a single path, such as "config/ca".
 
-    It is a `Destination` that also loads its items. The item of a single path has the name "". While the
-    engine is not enabled yet, the session's reads find nothing. `look` runs again before such a write.
+    It is a `Destination` that also loads its items from the backup. The item of a single path has the name
+    "". Until the engine is enabled, the session's reads find nothing, so `compare` runs again before the
+    write.
     """
 
     #: When its items are written.
     stage: int = Stage.ITEM
     #: Whether an item that is not restored stops the engine's later stages, or only the items that need it.
     blocks = True
-    #: The servers' known reasons for refusing its writes.
+    #: The known errors with which servers reject its writes.
     reasons: Sequence[Reason] = ()
-    #: Whether it comes along with each other part: always, or with --enable.
-    always = with_enable = False
+    #: Whether it is restored along with any other part of the engine.
+    always = False
+    #: The same, but only with --enable.
+    with_enable = False
 
     @property
     def prefix(self) -> str:
@@ -68,15 +73,15 @@ class Part(ServerFolder, ABC):
         return self._folder
 
     def names(self) -> Iterator[str]:
-        """The names at the server."""
+        """Return the names on the server. A single path has none."""
         return iter(self._session.list(self.path("")) if self.prefix.endswith("/") else ())
 
     @abstractmethod
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
-        """The backup's item of this name, or all for None. They are consumed once, and may be lazy."""
+        """Load the item called `name` from the backup, or all for None. The result is iterated only once."""
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:  # noqa: ARG002
-        """Its items that belong to what another part loads for `name`. They overwrite nothing."""
+        """Load this part's items that accompany `name` in the part at `prefix`. They overwrite nothing."""
         return ()
 
     @abstractmethod
@@ -89,84 +94,87 @@ class Part(ServerFolder, ABC):
 
 
 class Kind(NamedTuple):
-    """What is restorable of one type of engine."""
+    """Describes how to restore one type of engine."""
 
-    #: Its parts, given the session and the engine's path with its namespace.
+    #: Creates its parts, given the session and the engine's path with its namespace.
     parts: Callable[[Session, str], Sequence[Part]]
-    #: The beginning of a storage path -> what it breaks that those records do not come back; "" if nothing.
-    #: The plan of a whole engine counts them, and names any other record as left out.
+    #: Storage path prefix -> the consequence of not restoring those records, or "" if there is none. The plan
+    #: for a whole engine counts them, and reports any other record as left out.
     records: Mapping[str, str]
-    #: The path of a part in which the API knows the name "default" -> the record that has its id.
+    #: The path of a part in which the API accepts the name "default" -> the record with the default's ID.
     defaults: Mapping[str, str] = {}
-    #: Whether its items may need password policies. Those come along.
+    #: Whether its items may need password policies, which are then restored with them.
     uses_password_policies: bool = False
 
 
 class Fields(Part):
-    """Objects that the API takes as it returns them, such as roles. They are read from a throwaway server."""
+    """Objects that the API accepts as it returns them, such as roles. They are read from a scratch server."""
 
     verifies_writes = True
     #: Secrets that the API takes and may not return. An item that has one is at best `not compared`.
     hidden: frozenset[str] = frozenset()
     #: Fields that are sent and never compared, since they do not change what the object does.
     ignored: frozenset[str] = frozenset()
-    #: Whether it is written with all its fields or not at all: one that the server lacks may restrict.
+    #: Whether an object is skipped if the server does not support one of its fields, which may restrict it.
     whole = True
     #: Whether the server's help names all fields that the path takes.
     has_schema = True
-    #: Whether a refusal may quote the server, as long as that repeats no hidden value.
+    #: Whether a rejection message may quote the server, provided that it contains no hidden value.
     quotes_server = True
-    #: Fields that only some servers know -> the value that they have while nobody sets them.
+    #: Fields that only some servers support -> their default values.
     defaults: Mapping[str, Any] = {}
-    #: The capability for a new one. Servers ask for `update` where a path has no existence check.
+    #: The capability to create an object. Servers require `update` where a path has no existence check.
     creates = "update"
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
-        """By the API."""
-        session, folder = backup.served(), backup.mount.full_path + self.prefix
-        for each in session.list(folder):
-            if name in (None, each):
-                fields = session.read(folder + each)
-                yield Item(each, fields) if fields else unknown_form(each)
+        """Read the objects through the API of the scratch server."""
+        session = backup.served()
+        folder = backup.mount.full_path + self.prefix
+        for key in session.list(folder):
+            if name in (None, key):
+                fields = session.read(folder + key)
+                yield Item(key, fields) if fields else unknown_form(key)
 
     def look(self, item: Item) -> Found:
-        """Compare each field."""
+        """Compare the object with the server's, field by field."""
         fields = self.read(item.name)
         if fields is None:
             return Found(Presence.MISSING, note=self.why_unsupported(item))
         state = {"digest": digest_of(fields), "set": sorted(name for name in fields if is_set(fields[name]))}
-        unseen = ", ".join(self.split(item, fields)[1])
-        loss = f"{REPLACED}; it also replaces {unseen}, which may have been rotated" if unseen else REPLACED
+        _, hidden_names = self.split(item, fields)
+        hidden = ", ".join(hidden_names)
+        loss = f"{REPLACED}; it also replaces {hidden}, which may have been rotated" if hidden else REPLACED
         if changed := self.differing(item, fields):
             notes = (f"different {', '.join(changed)} on the server", self.why_unsupported(item))
             return Found(Presence.DIFFERENT, state, "; ".join(filter(None, notes)), loss=loss)
-        if unseen:
-            note, loss = f"the server does not return {unseen}", f"the write replaces {unseen} on the server"
+        if hidden:
+            note = f"the server does not return {hidden}"
+            loss = f"the write replaces {hidden} on the server"
             return Found(Presence.NOT_COMPARED, state, note, loss=loss, replaceable=True)
         return Found(Presence.SAME, state)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """One right on its path."""
+        """Return the capability that creates or updates the object."""
         return [Right(self.path(item.name), "update" if found.state else self.creates)]
 
     def write(self, item: Item, found: Found) -> str:
-        """Send it, and read it back: servers ignore unknown fields."""
+        """Write the object, and read it back, because servers ignore unknown fields."""
         unsupported = self.why_unsupported(item)
         if unsupported and self.whole:
             return unsupported
         unknown = self._unknown_fields(item)
         item = replace(item, data={name: value for name, value in item.data.items() if name not in unknown})
         secrets = [value for name in self.hidden for value in _texts(item.data.get(name))]
-        refusal = self._session.post(
+        rejection = self._session.post(
             self.path(item.name),
             self.body(item, found),
             secrets=secrets if self.quotes_server else None,
             reasons=self.reasons,
         )
-        return refusal or self._read_back(item) or Incomplete(unsupported)
+        return rejection or self._read_back(item) or Incomplete(unsupported)
 
     def why_unsupported(self, item: Item) -> str:
-        """Names the fields that somebody has set, and that the server would ignore. Or ""."""
+        """Return a message naming the item's set fields that the server would ignore, or ""."""
         return self._accepted.describe(self._unknown_fields(item), whole=self.whole)
 
     def _unknown_fields(self, item: Item) -> list[str]:
@@ -182,19 +190,20 @@ class Fields(Part):
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """The server's fields. None if it has no such object."""
+        """Read an object's fields from the server. Return None if it does not exist."""
         return self._session.read(self.path(name))
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
-        """What is sent."""
+        """Return the body of the write request."""
         return {name: value for name, value in item.data.items() if value is not None}
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """The backup's fields that the server has otherwise. An empty field equals a missing one."""
-        return differing_fields(self.split(item, fields)[0], fields, self.defaults)
+        """Return the names of the item's fields that differ on the server. Empty equals missing."""
+        comparable, _ = self.split(item, fields)
+        return differing_fields(comparable, fields, self.defaults)
 
     def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-        """The backup's fields that can be compared with the server's, and the names of the others."""
+        """Return the item's fields that can be compared with the server's, and the names of the others."""
         compared = {name: value for name, value in item.data.items() if name not in self.ignored}
         return split_hidden(compared, fields, self.hidden)
 
@@ -205,10 +214,10 @@ class Setting(Fields):
     Args:
         session: the server.
         engine: the path of the engine with its namespace.
-        path: in the engine's API.
-        record: in its storage, if that differs.
+        path: the path in the engine's API.
+        record: the path in the engine's storage, if that differs.
         renamed: a field of the record -> its name in the API.
-        hidden: see `Fields`.
+        hidden: see `ObjectPart`.
     """
 
     stage: int = Stage.RESTRICTION
@@ -225,10 +234,12 @@ class Setting(Fields):
         hidden: Iterable[str] = (),
     ) -> None:
         super().__init__(session, engine, path)
-        self._record, self._renamed, self.hidden = record or path, renamed or {}, frozenset(hidden)
+        self._record = record or path
+        self._renamed = renamed or {}
+        self.hidden = frozenset(hidden)
 
-    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:  # noqa: ARG002 - it has no names
-        """Nothing if it was never written."""
+    def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:  # noqa: ARG002 - a single path
+        """Load the configuration from its record. Return no item if it was never written."""
         if (text := backup.record(self._record)) is None:
             return []
         try:
@@ -238,50 +249,58 @@ class Setting(Fields):
         return [unknown_form("") if fields is None else Item("", fields)]
 
     def decode(self, text: bytes) -> dict[str, Any] | None:
-        """The API's fields in the record. None for an unknown form. May raise UnknownFieldsError."""
+        """Decode a record into API fields, or None for an unknown format. May raise UnknownFieldsError."""
         fields = read_data(text)
-        return fields and {self._renamed.get(name, name): value for name, value in fields.items()}
+        if fields is None:
+            return None
+        return {self._renamed.get(name, name): value for name, value in fields.items()}
 
     def look(self, item: Item) -> Found:
-        """A new engine answers with empty settings."""
-        found = super().look(item)
-        if found.presence is not Presence.DIFFERENT or differing_fields(
-            self.read("") or {}, {}, self.defaults
-        ):
-            return found
-        return replace(found, presence=Presence.MISSING, note=self.why_unsupported(item), loss="")
+        """Compare the configuration. If the server has only defaults, as a new engine does, it is missing."""
+        comparison = super().look(item)
+        if comparison.presence is not Presence.DIFFERENT:
+            return comparison
+        customized_fields = differing_fields(self.read("") or {}, {}, self.defaults)
+        if customized_fields:
+            return comparison
+        return replace(comparison, presence=Presence.MISSING, note=self.why_unsupported(item), loss="")
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
-        """Servers refuse some of the zeros that they store, so a zero is sent only to reset a field."""
-        there = found.state.get("set", ())
+        """Return the body of the write request, with zero values only where they reset a field.
+
+        Servers reject some of the zero values that they store.
+        """
+        set_on_server = found.state.get("set", ())
         return {
             name: value
             for name, value in super().body(item, found).items()
-            if value is False or is_set(value) or name in there
+            if value is False or is_set(value) or name in set_on_server
         }
 
 
 def _texts(value: Any) -> list[str]:
     if isinstance(value, dict):
-        return [text for each in value.values() for text in _texts(each)]
+        return [text for nested in value.values() for text in _texts(nested)]
     return [value] if isinstance(value, str) and value else []
 
 
 class AcceptedFields:
-    """The fields that a folder or a single path of a mount takes, by the server's own help."""
+    """The fields that a folder or a single path of a mount accepts, according to the server's help."""
 
     def __init__(self, session: Session, engine: str, path: str) -> None:
-        self._session, self._engine, self._path = session, engine, path
+        self._session = session
+        self._engine = engine
+        self._path = path
 
     def unknown(self, fields: Mapping[str, Any], defaults: Mapping[str, Any]) -> list[str]:
-        """The sorted names of the set fields that the server lacks. None while its mount is missing."""
+        """Return the sorted names of the set fields that the server ignores. Empty if that is not known."""
         if self._session.is_absent(self._engine) or self._accepted is None:
             return []
-        others = {name: fields[name] for name in fields.keys() - {*self._accepted, _NAME}}
-        return differing_fields(others, {}, defaults)
+        unaccepted = {name: fields[name] for name in fields.keys() - {*self._accepted, _NAME}}
+        return differing_fields(unaccepted, {}, defaults)
 
     def describe(self, unknown: Collection[str], *, whole: bool = True) -> str:
-        """Why an item with these fields is not restored. `whole`: it is written with all fields, or not."""
+        """Explain why an item with `unsupported` fields is skipped or only partly restored, or return ""."""
         if not unknown:
             return ""
         if not self._accepted:

@@ -32,19 +32,23 @@ prepare_for_threads(ServerMetadata, EngineConfig)
 
 
 class _KvFolder(ServerFolder, ABC):
-    """`mismatch` says what follows if the backup's engine has another version. Each step repeats it."""
+    """The base of KV folders.
+
+    `mismatch` is the warning for a backup whose engine has another KV version. Each step of the plan repeats
+    it.
+    """
 
     def __init__(self, session: Session, engine: str, folder: str, mismatch: str) -> None:
         super().__init__(session, engine, folder)
         self._mismatch = mismatch
 
     def look(self, item: Item) -> Found:
-        """Compare it with the server's."""
-        found = self._compare(item)
-        warning = "; ".join(filter(None, (self._mismatch, found.warning)))
-        # A plan shows warnings only for writes, but applications miss an unchanged secret, too.
-        notes = (found.note, self._mismatch if found.presence is Presence.SAME else "")
-        return replace(found, warning=warning, note="; ".join(filter(None, notes)))
+        """Compare a secret with the server's, and add the warning about a KV version mismatch."""
+        comparison = self._compare(item)
+        warning = "; ".join(filter(None, (self._mismatch, comparison.warning)))
+        # A plan shows warnings only for writes, but applications cannot find an unchanged secret either.
+        notes = (comparison.note, self._mismatch if comparison.presence is Presence.SAME else "")
+        return replace(comparison, warning=warning, note="; ".join(filter(None, notes)))
 
     @abstractmethod
     def _compare(self, item: Item) -> Found: ...
@@ -54,7 +58,7 @@ class PlainFolder(_KvFolder):
     """A folder of KV version 1. It has neither check-and-set nor metadata."""
 
     def names(self) -> Iterator[str]:
-        """The names of all secrets."""
+        """Return the names of all secrets."""
         return self._walk(self.path(""))
 
     def _compare(self, item: Item) -> Found:
@@ -64,16 +68,16 @@ class PlainFolder(_KvFolder):
         warning = "; ".join(filter(None, (warning, describe_lifetime(item, 0))))
         if data is None:
             return Found(Presence.MISSING, warning=warning)
-        presence, loss = (
-            (Presence.SAME, "") if same_value(item.data, data) else (Presence.DIFFERENT, REPLACED)
-        )
-        return Found(presence, {"digest": digest_of(data)}, warning=warning, loss=loss)
+        state = {"digest": digest_of(data)}
+        if same_value(item.data, data):
+            return Found(Presence.SAME, state, warning=warning)
+        return Found(Presence.DIFFERENT, state, warning=warning, loss=REPLACED)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """One right on the secret."""
+        """Return `create` or `update` on the secret."""
         return [Right(self.path(item.name), "update" if found.state else "create")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
         """Send the value."""
         return self._session.post(self.path(item.name), item.data)
 
@@ -84,10 +88,10 @@ class VersionedFolder(_KvFolder):
     Args:
         session: the server.
         engine: the path of the engine with its namespace.
-        folder: what stands before each name in the engine.
+        folder: the prefix of each name in the engine.
         mismatch: see `_KvFolder`.
         overwrite: whether metadata that the server has is replaced.
-        blind: write each value without comparing it, which needs no right to read it.
+        skip_value_read: write each value without comparing it, so that no read capability is needed.
 
     Attributes:
         config: the settings of the engine, if they are known.
@@ -102,21 +106,21 @@ class VersionedFolder(_KvFolder):
         self.config = self._read_config()
 
     def names(self) -> Iterator[str]:
-        """The names of all secrets, also of deleted ones."""
+        """Return the names of all secrets, including deleted ones."""
         return self._walk(self._api("metadata", ""))
 
     def _compare(self, item: Item) -> Found:
         """Compare the current version and the metadata."""
         path = self._api("metadata", item.name)
         metadata = self._decode(path, self._session.read(path), ServerMetadata)
-        held = self._held(item) if metadata and metadata.current_version else Held.NOTHING
+        current = self._held(item) if metadata and metadata.current_version else Held.NOTHING
         config = self.config
-        if config and metadata and metadata.recoverable and held is not Held.SAME:
+        if config and metadata and metadata.recoverable and current is not Held.SAME:
             config = self._read_config()  # the limit may have been lowered since the plan
-        return compare(item, metadata, held, config, overwrite=self._overwrite)
+        return compare(item, metadata, current, config, overwrite=self._overwrite)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """The first write of a new secret creates it, and each other one is an update."""
+        """Return `create` for the first write of a new secret, and `update` for every other write."""
         return [
             Right(self._api(write.part, item.name), "update" if number or found.state["exists"] else "create")
             for number, write in enumerate(writes_of(item, found))
@@ -124,21 +128,22 @@ class VersionedFolder(_KvFolder):
 
     def write(self, item: Item, found: Found) -> str:
         """Send value and metadata."""
-        done: list[Write] = []
+        completed: list[Write] = []
         for write in writes_of(item, found):
-            if refusal := self._session.post(self._api(write.part, item.name), write.body):
-                has_value = any(each.part == "data" for each in done)
-                return f"the value was written, but not the metadata: {refusal}" if has_value else refusal
-            done.append(write)
+            if rejection := self._session.post(self._api(write.part, item.name), write.body):
+                has_value = any(earlier.part == "data" for earlier in completed)
+                return f"the value was written, but not the metadata: {rejection}" if has_value else rejection
+            completed.append(write)
         return ""
 
     def read_back(self, item: Item, seen: Found) -> str:
-        """Compare what was written. A token that may not read the value still sees its version."""
-        version, unconfirmed = seen.state["version"] + 1, seen.state["value"]
+        """Verify the written value and metadata. If the value is unreadable, check its version instead."""
+        version = seen.state["version"] + 1
+        unconfirmed = seen.state["value"]
         if unconfirmed:
-            answer = self._session.read(self._api("data", item.name), optional=True) or {}
-            if (answer.get("metadata") or {}).get("version") == version:
-                if not same_value(item.data, answer.get("data"), rounded=True):
+            response = self._session.read(self._api("data", item.name), optional=True) or {}
+            if (response.get("metadata") or {}).get("version") == version:
+                if not same_value(item.data, response.get("data"), rounded=True):
                     return "the server stored a different value"
                 unconfirmed = False
         if not (unconfirmed or seen.state["changes"]):
@@ -151,13 +156,14 @@ class VersionedFolder(_KvFolder):
         return f"the server stored it with different {', '.join(changed)}" if changed else ""
 
     def _held(self, item: Item) -> Held:
+        """Read the server's current value, and compare it with the item's."""
         if self._blind:
             return Held.OTHER
         # The server's clock decides whether a version has expired.
-        answer: dict[str, Any] = self._session.read(self._api("data", item.name)) or {}
-        if answer.get("data") is None:
+        response: dict[str, Any] = self._session.read(self._api("data", item.name)) or {}
+        if response.get("data") is None:
             return Held.NOTHING
-        return Held.SAME if same_value(item.data, answer["data"], rounded=True) else Held.OTHER
+        return Held.SAME if same_value(item.data, response["data"], rounded=True) else Held.OTHER
 
     def _read_config(self) -> EngineConfig | None:
         path = f"{self._engine}config"

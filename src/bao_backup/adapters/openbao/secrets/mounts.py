@@ -1,4 +1,4 @@
-"""Enables engines, auth methods and namespaces in a running server. What exists is left as it is."""
+"""Enables engines, auth methods and namespaces in a running server. Existing ones are not modified."""
 
 from __future__ import annotations
 
@@ -17,42 +17,45 @@ from bao_backup.core.secrets.mount_requests import other_tuning
 from bao_backup.core.secrets.plan import CONFLICT, Found, Incomplete, Presence, Right
 from bao_backup.core.secrets.roles import AUTH, is_auth
 
-#: In the state of an item whose engine or namespace the plan creates.
+#: A key in `Comparison.state` that marks an item whose engine or namespace the plan creates.
 _NEW = "new"
-#: In a name, it sets a mount's configuration apart from a secret that is called "config".
+#: In an item's name, this distinguishes a mount's configuration from a secret that is called "config".
 APART = "\0"
 
 
 def entry_at_server(session: Session, mount: Mount) -> dict[str, Any]:
-    """What is enabled at a mount's path, as the server's table has it. Empty if nothing is."""
+    """Return the server's mount table entry at the mount's path, or {} if nothing is enabled there."""
     table = session.read(f"{mount.namespace}sys/{'auth' if is_auth(mount) else 'mounts'}") or {}
     return dict(table.get(mount.path.removeprefix(AUTH), {}))
 
 
 def type_at_server(session: Session, mount: Mount) -> str:
-    """The type of what is enabled at a mount's path. Empty if nothing is."""
+    """Return the type of the server's mount at the mount's path, or "" if nothing is enabled there."""
     return str(entry_at_server(session, mount).get("type", "")).removeprefix("ns_")
 
 
 def supports_namespaces(session: Session, item: Item) -> bool:
-    """False if the server answers as Vault's community edition does for a `namespace_item`."""
-    reply = session.call(f"read {item.name} at {session.address}", "GET", item.name)
-    return not (reply.status == 404 and "enterprise-only" in reply.errors())
+    """Probe the path of a `namespace_item`. Return False if it responds like Vault's community edition."""
+    response = session.call(f"read {item.name} at {session.address}", "GET", item.name)
+    return not (response.status == 404 and "enterprise-only" in response.errors())
 
 
 def has_namespace(session: Session, item: Item) -> bool:
-    """Whether the namespace of a `namespace_item` exists. Raises SecretNotWrittenError if it is going."""
-    found = session.read(item.name)
-    if found and found.get("tainted"):
+    """Return whether the namespace of a `namespace_item` exists.
+
+    Raises SecretNotWrittenError if it is being deleted.
+    """
+    namespace = session.read(item.name)
+    if namespace and namespace.get("tainted"):
         why = "the server is still deleting this namespace"
         raise SecretNotWrittenError(
             f"restore {item.guards}", why, hint="try again when the deletion has finished"
         )
-    return found is not None
+    return namespace is not None
 
 
 class Enabling(ServerFolder):
-    """The one call that creates a `mount`, or else a namespace. Its item `guards` what it creates."""
+    """Creates one `mount`, or a namespace if that is None. The item's `guards` is the created path."""
 
     def __init__(self, session: Session, item: Item, mount: Mount | None = None) -> None:
         super().__init__(session, "", item.name)
@@ -60,11 +63,14 @@ class Enabling(ServerFolder):
         session.absent.add(item.guards)
 
     def names(self) -> Iterator[str]:
-        """None."""
+        """Return no names: this destination is a single path."""
         return iter(())
 
     def look(self, item: Item) -> Found:
-        """Only what was missing has such an item. It is there after a write whose response was lost."""
+        """Compare the mount's type and tuning with the server's.
+
+        Only a missing mount gets such an item, but it may exist after a write whose response was lost.
+        """
         if not (entry := self._read()):
             return Found(Presence.MISSING)
         if entry.get("type", "").removeprefix("ns_") != item.data.get("type", ""):
@@ -74,28 +80,30 @@ class Enabling(ServerFolder):
         self._session.absent.discard(item.guards)
         return Found(Presence.SAME)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """An auth method needs `sudo`."""
-        sudo = self._mount is not None and is_auth(self._mount)
-        return [Right(self.path(""), each) for each in ("update", "sudo")[: 1 + sudo]]
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` on the path, and also `sudo` for an auth method."""
+        required = [Right(self.path(""), "update")]
+        if self._mount is not None and is_auth(self._mount):
+            required.append(Right(self.path(""), "sudo"))
+        return required
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """The server refuses a mount whose path is in use."""
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+        """Create the mount or namespace. The server rejects a mount whose path is in use."""
         body = dict(item.data)
-        if version := body.pop("plugin_version", ""):  # servers return it outside, and take it only here
+        if version := body.pop("plugin_version", ""):  # servers accept it only inside `config`
             body["config"] = body["config"] | {"plugin_version": version}
         return self._session.post(self.path(""), body, secrets=())
 
     def read_back(self, item: Item, seen: Found) -> str:
-        """Servers ignore tuning that they do not know. The mount is filled all the same."""
-        found = self.look(item)
-        if found.presence is Presence.SAME:
+        """Verify the tuning, since servers ignore unknown fields. The mount's items are written anyway."""
+        current = self.look(item)
+        if current.presence is Presence.SAME:
             return ""
-        if "changed" not in found.state:
+        if "changed" not in current.state:
             return super().read_back(item, seen)
         self._session.absent.discard(item.guards)
         return Incomplete(
-            f"the mount is enabled, but the server did not store {', '.join(found.state['changed'])}"
+            f"the mount is enabled, but the server did not store {', '.join(current.state['changed'])}"
         )
 
     def _read(self) -> dict[str, Any] | None:
@@ -110,44 +118,44 @@ class Lockout(Setting):
     has_schema = False  # the API takes the fields under other names
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """Only the fields of the lockout."""
+        """Read only the lockout fields of the method's tuning. Return None if there are none."""
         method = self.path(name).removesuffix("tune").replace("sys/auth/", AUTH, 1)
         fields = None if self._session.is_absent(method) else super().read(name)
-        return {
-            key: value for key, value in (fields or {}).items() if key.startswith("user_lockout_")
-        } or None
+        lockout = {key: value for key, value in (fields or {}).items() if key.startswith("user_lockout_")}
+        return lockout or None
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """As for enabling."""
-        return [Right(self.path(""), each) for each in ("update", "sudo")]
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` and `sudo` on the tuning path, as for enabling an auth method."""
+        return [Right(self.path(""), capability) for capability in ("update", "sudo")]
 
-    def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - the port's
-        """The API takes them nested, and numbers as text."""
+    def body(self, item: Item, found: Found) -> dict[str, Any]:  # noqa: ARG002 - required by the port
+        """Nest the fields under `user_lockout_config`, with numbers as strings, as the API requires."""
         fields = {name.removeprefix("user_"): value for name, value in item.data.items()}
-        return {"user_lockout_config": {k: v if isinstance(v, bool) else str(v) for k, v in fields.items()}}
+        config = {name: value if isinstance(value, bool) else str(value) for name, value in fields.items()}
+        return {"user_lockout_config": config}
 
 
 class Tree(Folders):
-    """Several mounts as one `Destination`. Names are whole paths, and mounts may not be enabled yet."""
+    """Several mounts as one `Destination`. Names are full paths, and mounts may not be enabled yet."""
 
     def path(self, name: str) -> str:
-        """The name, for people."""
+        """Return the name for display, without internal markers."""
         return name.replace(APART, "").rpartition(OUTSIDE)[2]
 
     def look(self, item: Item) -> Found:
-        """What a new mount has is known only after it is enabled."""
-        found = super().look(item)
+        """Compare the item. If its mount is not enabled yet, mark it to be compared again by `write`."""
+        comparison = super().look(item)
         if self._session.is_absent(item.name):
-            return replace(found, state=found.state | {_NEW: True}, guarded=True)
-        return found
+            return replace(comparison, state=comparison.state | {_NEW: True}, guarded=True)
+        return comparison
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """As its folder."""
+        """Delegate to the item's folder, without the marker for a new mount."""
         state = {name: value for name, value in found.state.items() if name != _NEW}
         return super().rights(item, replace(found, state=state))
 
     def write(self, item: Item, found: Found) -> str:
-        """In a new mount, replace nothing but the default policy, with which a namespace starts."""
+        """Write the item. In a new mount, overwrite only the default policy that a namespace starts with."""
         if _NEW in found.state:
             found = super().look(item)
             if found.presence is Presence.SAME:

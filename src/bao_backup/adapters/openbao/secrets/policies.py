@@ -1,6 +1,6 @@
-"""The ACL policies of a namespace in a running server (https://openbao.org/api-docs/system/policies/).
+"""Restores the ACL policies and password policies of a namespace to a running server.
 
-The password policies of a namespace (https://openbao.org/api-docs/system/policies-password/).
+See https://openbao.org/api-docs/system/policies/ and https://openbao.org/api-docs/system/policies-password/.
 """
 
 from __future__ import annotations
@@ -34,19 +34,19 @@ class PolicyFolder(ServerFolder):
     """The policies whose names begin with the folder."""
 
     def names(self) -> Iterator[str]:
-        """The names of all policies but `root`, which is not stored. Servers list them without folders."""
+        """Return the names of all policies except `root`, which is not stored. Servers return a flat list."""
         names = (name for name in self._session.list(self._engine) if name != "root")
         return (name.removeprefix(self._folder) for name in names if name.startswith(self._folder))
 
     def look(self, item: Item) -> Found:
-        """Compare the rules, and the options that the server knows."""
-        answer = self._session.read(self.path(item.name))
-        if answer is None:
+        """Compare the rules, and the options that the server supports."""
+        response = self._session.read(self.path(item.name))
+        if response is None:
             return Found(Presence.MISSING, plan_warning=self._lockout_warning(item))
-        fields = policy_fields(answer)
-        known = item.data if "version" in answer else {"policy": item.data["policy"]}
-        changed = ["rules" if name == "policy" else name for name in differing(known, fields)]
-        state = {"digest": digest_of(fields), "cas": answer.get("version")}
+        fields = policy_fields(response)
+        supported = item.data if "version" in response else {"policy": item.data["policy"]}
+        changed = ["rules" if name == "policy" else name for name in differing(supported, fields)]
+        state = {"digest": digest_of(fields), "cas": response.get("version")}
         if not changed:
             return Found(Presence.SAME, state)
         note = f"different {', '.join(changed)} on the server"
@@ -55,6 +55,7 @@ class PolicyFolder(ServerFolder):
         return Found(Presence.DIFFERENT, state, note, loss=REPLACED, plan_warning=self._lockout_warning(item))
 
     def _lockout_warning(self, item: Item) -> str:
+        """Return a warning if the restore's own token has this policy, or ""."""
         if self._folder + item.name not in self._own_policies:
             return ""
         return (
@@ -64,27 +65,26 @@ class PolicyFolder(ServerFolder):
 
     @cached_property
     def _own_policies(self) -> Collection[str]:
-        """The policies of this namespace that the session's token has, as far as it may know them."""
+        """The session token's policies in this namespace, if the token may look itself up."""
         namespace = self._engine.removesuffix(POLICIES)
         token = self._session.read(f"{namespace}auth/token/lookup-self", optional=True) or {}
         if token.get("namespace_path", "") != namespace:
             return ()
         return {*(token.get("policies") or ()), *(token.get("identity_policies") or ())}
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """Servers ask for `update` also for a new policy."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` on the policy, which servers require even for a new one."""
         return [Right(self.path(item.name), "update")]
 
     def write(self, item: Item, found: Found) -> str:
         """Send the policy."""
         version = found.state.get("cas", _NEW)
-        return self._session.post(
-            self.path(item.name), item.data | ({} if version is None else {"cas": version})
-        )
+        body = item.data if version is None else item.data | {"cas": version}
+        return self._session.post(self.path(item.name), body)
 
 
 class PasswordPolicies(Fields):
-    """They are read from the records of the namespace's system mount."""
+    """The password policies of a namespace. They are loaded from the records of its system mount."""
 
     stage = Stage.RESTRICTION
     blocks = False
@@ -94,22 +94,25 @@ class PasswordPolicies(Fields):
         super().__init__(session, namespace, PASSWORD_POLICIES)
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """A record has the fields of the API."""
+        """Load the policies from their records, which have the same fields as the API."""
         records: Iterable[tuple[str, bytes | None]]
         records = backup.records(_STORED) if name is None else [(name, backup.record(_STORED + name))]
-        for stored, text in records:
+        for policy_name, text in records:
             if text is not None:
                 fields = read_data(text)
-                yield Item(stored, fields) if fields else unknown_form(stored)
+                yield Item(policy_name, fields) if fields else unknown_form(policy_name)
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """Servers answer with an error for a policy that they lack."""
+        """Read a policy, or return None if it is missing. Servers report that case as an error."""
         if self._session.is_absent(self.path(name)) or self._status(name) == 404:
             return None
         return super().read(name)
 
     def look(self, item: Item) -> Found:
-        """A token for an engine alone still restores that engine, while the policy is there."""
+        """Compare a policy. One that is only included with an engine need not be readable.
+
+        This way, a token that is limited to an engine can still restore it, as long as the policy exists.
+        """
         if not item.beside:
             return super().look(item)
         if not self._session.is_absent(self.path(item.name)) and self._status(item.name) == 403:
@@ -117,18 +120,16 @@ class PasswordPolicies(Fields):
                 "the token is not allowed to read it; if it is missing, passwords cannot be generated with it"
             )
             return Found(Presence.NOT_COMPARED, note=note)
-        found = super().look(item)
-        if found.presence is Presence.DIFFERENT:
-            return replace(
-                found,
-                note=f"{found.note}; other engines may use it, so restore it by its own path to replace it",
-            )
-        return found
+        comparison = super().look(item)
+        if comparison.presence is Presence.DIFFERENT:
+            note = f"{comparison.note}; other engines may use it, so restore it by its own path to replace it"
+            return replace(comparison, note=note)
+        return comparison
 
     def _status(self, name: str) -> int:
         path = self.path(name)
         doing = f"read {path} at {self._session.address}"
-        reply = self._session.call(doing, "GET", path)
-        if is_unknown_token(reply):
-            raise self._session.refused(doing, reply, f"read on {path}")
-        return reply.status
+        response = self._session.call(doing, "GET", path)
+        if is_unknown_token(response):
+            raise self._session.refused(doing, response, f"read on {path}")
+        return response.status

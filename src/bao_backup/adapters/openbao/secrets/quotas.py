@@ -22,14 +22,14 @@ class QuotaFolder(Fields):
         self.defaults = {"group_by": "ip"}
 
     def names(self) -> Iterator[str]:
-        """None: the other quotas belong to other mounts."""
+        """Return no names: the server's other quotas belong to other mounts."""
         return iter(())
 
     def why_not_restorable(self, quota: Item) -> str:
-        """What the token or the server lacks for a quota. Empty if it can be restored."""
+        """Return why the token or the server cannot restore a quota, or "" if they can."""
         try:
             self._session.read(quota.name)
-            lacking = self.lacking([Right(quota.name, "update")])
+            missing = self.lacking([Right(quota.name, "update")])
         except SecretNotWrittenError as error:
             return error.why
-        return f"the token lacks {lacking[0]}" if lacking else ""
+        return f"the token lacks {missing[0]}" if missing else ""

@@ -1,4 +1,4 @@
-"""Many small calls to the leader, from several threads, over connections that stay open."""
+"""An API client for many small requests to the leader, from several threads, over keep-alive connections."""
 
 from __future__ import annotations
 
@@ -33,38 +33,39 @@ from bao_backup.net.proxy import Proxy
 NO_SERVER = "the response is not from OpenBao or Vault"
 #: The size limit of a response, in bytes: a large secret, or the names of a large folder.
 _ANSWER_LIMIT = 256 << 20
-#: Seconds for which an idle connection is used again. A write must not meet a proxy's idle timeout.
+#: Seconds for which an idle connection is reused. A write must not run into a proxy's idle timeout.
 _IDLE = 1.0
-#: Seconds for an answer. A write waits for Raft, and a listing for the disk.
+#: Seconds to wait for a response. A write waits for Raft, and a listing for the disk.
 _PATIENCE = 60.0
 _CAPABILITIES = "sys/capabilities-self"
 
 
 class Session:
-    """The leader, and the token from a file. Paths are those of the API, with the namespace in front.
+    """An authenticated session with the leader. Paths are API paths, prefixed with their namespace.
 
-    Every answer is from the leader's data. Making it raises as `LeaderSession.certain`.
+    Every response reflects the leader's data. The constructor raises like `LeaderSession.open_consistent`.
 
     Attributes:
-        address: the leader's.
+        address: the leader's address.
         absent: the paths of the mounts and namespaces that are yet to be created. Reads find nothing there.
     """
 
     def __init__(self, settings: ServerAccess, token: str = "") -> None:
-        """A `token` takes the place of the one that the settings name."""
+        """Find the leader. `token` overrides the token file in the settings."""
         self._token = token or read_token(settings).value
         self._leader = LeaderSession.certain(settings)
         self._client = Client(connect=self._connect, keep=_IDLE)
         self.address = self._leader.address
         self.absent: set[str] = set()
-        #: After a rate limit, calls take turns. Otherwise the others would use up the quota while one waits.
+        #: After a rate limit, requests are serialized. Otherwise the others would use up the quota while one
+        #: waits.
         self._limited = False
         self._turn = threading.Lock()
-        #: The namespace in which the token may ask for its capabilities, once that is known.
+        #: The namespace in which the token may query its capabilities, once that is known.
         self._home: str | None = None
 
     def set_pause(self, pause: Callable[[float, str], None]) -> None:
-        """Set how calls wait for a rate limit. `pause` may raise to end the call."""
+        """Set the function that waits out a rate limit. It may raise to abort the request."""
         self._leader.pause = pause
 
     def close(self) -> None:
@@ -73,28 +74,28 @@ class Session:
 
     @cached_property
     def server(self) -> tuple[str, str]:
-        """The server's product and version. Both are empty if it does not say."""
+        """The server's product and version. Both are empty if it does not report them."""
         fields = self.call(f"read sys/health at {self.address}", "GET", "sys/health").decode()
         version = str(fields.get("version") or "")
         return product_of_server(version, fields), version
 
     def is_absent(self, path: str) -> bool:
-        """Whether the path is in a mount or namespace that is yet to be created."""
+        """Return whether the path is in a mount or namespace that is yet to be created."""
         return path.startswith(tuple(self.absent))
 
     def read(self, path: str, *, optional: bool = False, unset: bool = False) -> dict[str, Any] | None:
-        """The data at a path. None if there is nothing.
+        """Return the data at a path, or None if there is nothing. Raises SecretNotWrittenError.
 
-        An `optional` path may also be unknown to the server, or denied to the token. With `unset`, the
-        server answers 400 if there is nothing. Raises SecretNotWrittenError.
+        With `optional`, also return None if the server does not support the path or denies access. Set
+        `missing_is_400` for paths where the server responds with 400 if there is nothing.
         """
         return self._get("read", path, "", optional=optional, unset=unset)
 
     def list(self, path: str, *, optional: bool = False) -> Sequence[str]:
-        """All keys in a folder. `optional` and the errors are as for `read`.
+        """Return all keys in a folder. `optional` and the errors are as for `read`.
 
-        OpenBao cuts a list at a policy's `pagination_limit` without saying so, so only a page without a new
-        key ends it. A server or path without pages repeats the first one.
+        OpenBao silently truncates a list at a policy's `pagination_limit`, so paging continues until a page
+        has no new key. A server or path without pagination repeats the first page.
         """
         keys: dict[str, None] = {}
         query = "?list=true"
@@ -107,7 +108,7 @@ class Session:
             query = f"?list=true&after={quote(page[-1], safe='')}"
 
     def list_details(self, path: str) -> Mapping[str, dict[str, Any]]:
-        """Key -> what a list without pages says about it. Raises SecretNotWrittenError."""
+        """Return the `key_info` of an unpaginated list. Raises SecretNotWrittenError."""
         return dict((self._get("list", path, "?list=true") or {}).get("key_info") or {})
 
     def post(
@@ -118,27 +119,29 @@ class Session:
         secrets: Sequence[str] | None = None,
         reasons: Sequence[Reason] = (),
     ) -> str:
-        """Send one write, once. Returns why the server refused this one, or "".
+        """Send one write, once. Return why the server rejected it, or "".
 
-        A refusal for none of the known `reasons` quotes the server only with `secrets`, which are all that
-        the body has. Raises SecretNotWrittenError if it takes no write now, and SecretWriteUnknownError if
-        it is not known whether it took this one.
+        A rejection that matches none of the `known_errors` quotes the server only if `secrets` is given. That
+        must list every secret in the body, so that none is quoted. Raises SecretNotWrittenError if the server
+        currently accepts no writes, and SecretWriteUnknownError if it is unknown whether it applied this one.
         """
         doing = f"write {path} at {self.address}"
-        reply = self.call(doing, "POST", path, body)
-        if secrets is not None and not known_reason(reply, reasons):
-            if reply.status == 400:
-                return f"the server returned {reply.describe(tuple(secrets))}"
-            if reply.status == 500 and not is_turned_away(reply):
-                raise SecretWriteUnknownError(doing, f"the server returned {reply.describe(tuple(secrets))}")
-        return self.judge(doing, path, reply, reasons)
+        response = self.call(doing, "POST", path, body)
+        if secrets is not None and not known_reason(response, reasons):
+            if response.status == 400:
+                return f"the server returned {response.describe(tuple(secrets))}"
+            if response.status == 500 and not is_turned_away(response):
+                raise SecretWriteUnknownError(
+                    doing, f"the server returned {response.describe(tuple(secrets))}"
+                )
+        return self.judge(doing, path, response, reasons)
 
     def judge(self, doing: str, path: str, reply: Reply, reasons: Sequence[Reason] = ()) -> str:
-        """What `post` makes of the answer to a write."""
+        """Return "" if a write succeeded, or why it was rejected. Raises like `post`."""
         if reply.status == 204 or (reply.status == 200 and "data" in reply.decode()):
             return ""
-        if reply.status in (400, 500) and (known := known_reason(reply, reasons)):
-            return known
+        if reply.status in (400, 500) and (message := known_reason(reply, reasons)):
+            return message
         if reply.status == 400:
             return "the server rejected the content (400)"
         if reply.status == 413:
@@ -146,48 +149,55 @@ class Session:
         sealed = reply.status == 503 and "sealed" in reply.errors()
         if 300 <= reply.status < 500 or sealed or is_turned_away(reply):
             raise self.refused(doing, reply, f"create and update on {path}")
-        # A proxy answered, or a leader failed while Raft may have taken the write.
+        # A proxy responded, or the leader failed after Raft may have applied the write.
         raise SecretWriteUnknownError(
             doing, NO_SERVER if reply.status < 300 else f"the server returned {reply.status}"
         )
 
     def accepted_fields(self, path: str) -> Collection[str] | None:
-        """The fields that a write to the path takes. Empty without such a path, None if that is not known.
+        """Return the fields that a write to `path` accepts: empty for an unsupported path, None if unknown.
 
-        Servers ignore all other fields. Any token may ask for this help.
+        Servers ignore all other fields. Any token may request this help.
         """
         doing = f"read the help of {path} at {self.address}"
-        reply = self._send(doing, "GET", f"/v1/{quote(path)}?help=1", None, writes=False)
-        if reply.status != 200:
-            return () if "unsupported path" in reply.errors() else None
+        response = self._send(doing, "GET", f"/v1/{quote(path)}?help=1", None, writes=False)
+        if response.status != 200:
+            return () if "unsupported path" in response.errors() else None
         try:
-            schemas = (read_data(reply.body) or {})["openapi"]["components"]["schemas"]
+            schemas = (read_data(response.body) or {})["openapi"]["components"]["schemas"]
             requests = (schema for name, schema in schemas.items() if name.endswith("Request"))
             return {field for request in requests for field in request.get("properties", ())} or None
         except (AttributeError, KeyError, TypeError):
             return None
 
     def lacking(self, rights: Sequence[Right]) -> Sequence[Right]:
-        """Those of these rights that the token does not have. Raises SecretNotWrittenError."""
+        """Return the `capabilities` that the token does not have. Raises SecretNotWrittenError."""
         if not rights:
             return []
         doing = f"read the token's permissions from {self.address}"
-        paths = sorted({each.path for each in rights})
-        # A token may ask only in its own namespace, which is this path's or one above it.
-        above = [paths[0][: end + 1] for end, each in enumerate(paths[0]) if each == "/"]
-        refusals = []
-        for home in ["", *above] if self._home is None else [self._home]:
-            body = {"paths": [path.removeprefix(home) for path in paths]}
-            reply = self.call(doing, "POST", home + _CAPABILITIES, body, writes=False)
-            if reply.status == 200 and isinstance(granted := reply.decode().get("data"), dict):
-                self._home = home
+        paths = sorted({required.path for required in rights})
+        # A token may query only in its own namespace, which is this path's or an ancestor.
+        prefixes = [paths[0][: end + 1] for end, character in enumerate(paths[0]) if character == "/"]
+        failures = []
+        candidates = ["", *prefixes] if self._home is None else [self._home]
+        for namespace in candidates:
+            body = {"paths": [path.removeprefix(namespace) for path in paths]}
+            response = self.call(doing, "POST", namespace + _CAPABILITIES, body, writes=False)
+            if response.status == 200 and isinstance(granted := response.decode().get("data"), dict):
+                self._home = namespace
                 # The server trims each path, and a name may end in a space.
-                held = {path: {*granted.get(path.removeprefix(home).strip(), ())} for path in paths}
-                return [right for right in rights if not {"root", right.capability} & held[right.path]]
-            refusals.append(reply)
-            if reply.status != 403:
+                granted_by_path = {
+                    path: {*granted.get(path.removeprefix(namespace).strip(), ())} for path in paths
+                }
+                return [
+                    required
+                    for required in rights
+                    if not {"root", required.capability} & granted_by_path[required.path]
+                ]
+            failures.append(response)
+            if response.status != 403:
                 break
-        raise self.refused(doing, refusals[0], f"update on {_CAPABILITIES}")
+        raise self.refused(doing, failures[0], f"update on {_CAPABILITIES}")
 
     def call(
         self,
@@ -198,11 +208,11 @@ class Session:
         *,
         writes: bool = True,
     ) -> Reply:
-        """Make one call. It is repeated only where the server has done nothing with it."""
+        """Send one request. It is retried only if the server did not act on it."""
         return self._send(doing, method, f"/v1/{quote(path)}", body, writes=writes and method != "GET")
 
     def refused(self, doing: str, reply: Reply, needed: str) -> SecretNotWrittenError:
-        """The error for a refused request. `needed` names the right that it takes."""
+        """Return the error for a rejected request. `needed` describes the capability that it requires."""
         if is_unknown_token(reply):
             why = "permission denied: the token is unknown to the server, or has expired"
             return SecretNotWrittenError(doing, why, hint="log in again")
@@ -214,67 +224,76 @@ class Session:
         if reply.status == 404:
             hint = "if the backup has it, --enable creates it"
             return SecretNotWrittenError(doing, "there is no such engine or namespace", hint=hint)
-        known = {
+        messages = {
             200: NO_SERVER,
             429: "a rate limit kept rejecting the request",
             503: "the server or the namespace is sealed",
         }
-        return SecretNotWrittenError(doing, known.get(reply.status, f"the server returned {reply.status}"))
+        return SecretNotWrittenError(doing, messages.get(reply.status, f"the server returned {reply.status}"))
 
     def _get(
         self, capability: str, path: str, query: str, *, optional: bool = False, unset: bool = False
     ) -> dict[str, Any] | None:
+        """Send a GET request for `read` or `list`. Return the response's `data`, or None if not found."""
         if self.is_absent(path):
             return None
         doing = f"{capability} {path} at {self.address}"
-        reply = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
-        if query and reply.status == 403:  # a policy may require a page size
+        response = self._send(doing, "GET", f"/v1/{quote(path)}{query}", None, writes=False)
+        if query and response.status == 403:  # a policy may require a page size
             paged = self._send(doing, "GET", f"/v1/{quote(path)}{query}&limit=max", None, writes=False)
-            reply = paged if paged.status in (200, 404) else reply
-        if (unset and reply.status == 400) or (
-            optional and reply.status in (403, 404) and not is_unknown_token(reply)
-        ):
+            response = paged if paged.status in (200, 404) else response
+        if unset and response.status == 400:
             return None
-        answer = read_data(reply.body) if reply.status in (200, 404) else None
-        if answer is not None and reply.status == 404 and not answer.get("errors"):
+        if optional and response.status in (403, 404) and not is_unknown_token(response):
             return None
-        if answer is None or reply.status != 200 or not isinstance(data := answer.get("data"), dict):
-            raise self.refused(doing, reply, f"{capability} on {path}")
+        payload = read_data(response.body) if response.status in (200, 404) else None
+        if payload is not None and response.status == 404 and not payload.get("errors"):
+            return None
+        if payload is None or response.status != 200 or not isinstance(data := payload.get("data"), dict):
+            raise self.refused(doing, response, f"{capability} on {path}")
         return data
 
     def _send(
         self, doing: str, method: str, url: str, body: Mapping[str, Any] | None, *, writes: bool
     ) -> Reply:
+        """Send a request, retrying after rate limits and while a KV engine starts.
+
+        If no response arrives, raises SecretWriteUnknownError for a write that was sent, and
+        SecretNotWrittenError otherwise.
+        """
         content = None if body is None else msgspec.json.encode(body)
-        retries, begun = Retries(self._leader.connect(), method, url, self._token), time.monotonic()
+        retries = Retries(self._leader.connect(), method, url, self._token)
+        started = time.monotonic()
         endpoint = self.address.endpoint
-        url = f"http://{endpoint.authority}{endpoint.prefix}{url}"  # the connection has the TLS
+        url = f"http://{endpoint.authority}{endpoint.prefix}{url}"  # the connection itself handles TLS
 
         def attempt() -> Reply:
-            sent = headers(self._token) | self._leader.forwarding
+            request_headers = headers(self._token) | self._leader.forwarding
             return Reply.of(
-                self._client.request(method, url, sent, content, timeout=_PATIENCE, limit=_ANSWER_LIMIT)
+                self._client.request(
+                    method, url, request_headers, content, timeout=_PATIENCE, limit=_ANSWER_LIMIT
+                )
             )
 
         try:
-            reply = None if self._limited else attempt()
-            if reply is not None and (is_rate_limit(reply) or is_turned_away(reply)):
+            response = None if self._limited else attempt()
+            if response is not None and (is_rate_limit(response) or is_turned_away(response)):
                 self._limited = True
             with self._turn if self._limited else nullcontext():
-                reply = reply or attempt()
-                while retries.wanted_after(reply) or self._waits_for_engine(reply, begun):
+                response = response or attempt()
+                while retries.wanted_after(response) or self._waits_for_engine(response, started):
                     self._client.close()  # a new connection may reach another node
-                    reply = attempt()
+                    response = attempt()
         except NoAnswerError as error:
             seconds = _PATIENCE if error.sent else self._leader.settings.connect_seconds
-            failure = SecretWriteUnknownError if writes and error.sent else SecretNotWrittenError
-            raise failure(doing, explain(error.cause, seconds)) from None
-        return reply
+            error_type = SecretWriteUnknownError if writes and error.sent else SecretNotWrittenError
+            raise error_type(doing, explain(error.cause, seconds)) from None
+        return response
 
     def _waits_for_engine(self, reply: Reply, begun: float) -> bool:
-        """Wait if a KV engine of version 2 has just been enabled: it serves nothing for a moment."""
-        starts = reply.status == 400 and "from non-versioned to versioned" in reply.errors()
-        if not starts or time.monotonic() - begun > _PATIENCE:
+        """Wait briefly if a newly enabled KV version 2 engine is not ready. Return whether to retry."""
+        is_starting = reply.status == 400 and "from non-versioned to versioned" in reply.errors()
+        if not is_starting or time.monotonic() - begun > _PATIENCE:
             return False
         self._leader.pause(_IDLE / 2, "the engine is not ready yet")
         return True

@@ -1,7 +1,8 @@
-"""A flag in a mount's configuration that is on only while a restore writes, such as `disable_upsert`.
+"""A flag in a mount's configuration that is enabled only while a restore writes, such as `disable_upsert`.
 
-After a kill, the flag alone does not tell whether a restore or an administrator has turned it on. So a marker
-in the token's cubbyhole is written before the flag, and deleted after it. A flag without one is left alone.
+If the process is killed, the flag alone does not show whether a restore or an administrator enabled it. So a
+marker is written to the token's cubbyhole before the flag is set, and deleted after it is reset. A flag
+without a marker is left alone.
 """
 
 from __future__ import annotations
@@ -26,30 +27,33 @@ class _Marker:
     """The record in the token's cubbyhole that a restore has turned on the flag at `path`."""
 
     def __init__(self, session: Session, engine: str, path: str) -> None:
-        self._session, self._flag_path = session, path
+        self._session = session
+        self._flag_path = path
         self._name = f"cubbyhole/bao-backup/{hashlib.sha256(path.encode()).hexdigest()}"
         self._path = ""
         self.exists = False
         #: The earlier values of the fields that are changed together with the flag.
         self.before: dict[str, Any] = {}
         # A token has a cubbyhole only in its own namespace, which is the mount's or one above it.
-        above = [engine[: end + 1] for end, character in enumerate(engine[:-1]) if character == "/"]
-        for home in ("", *above):
-            reply = session.call(self._doing("read"), "GET", home + self._name)
-            if reply.status == 200 or (reply.status == 404 and not reply.errors()):
-                self._path, self.exists = home + self._name, reply.status == 200
-                self.before = ((read_data(reply.body) or {}).get("data") or {}).get("before") or {}
+        prefixes = [engine[: end + 1] for end, character in enumerate(engine[:-1]) if character == "/"]
+        for namespace in ("", *prefixes):
+            response = session.call(self._doing("read"), "GET", namespace + self._name)
+            if response.status == 200 or (response.status == 404 and not response.errors()):
+                self._path = namespace + self._name
+                self.exists = response.status == 200
+                self.before = ((read_data(response.body) or {}).get("data") or {}).get("before") or {}
                 break
 
     def create(self, before: dict[str, Any]) -> None:
-        """Write it if the token may: batch tokens have no cubbyhole, and the default policy grants it."""
-        current, self.before = self.exists and before == self.before, before
-        if self._path and not current:
+        """Write the marker if the token can. The default policy allows it; batch tokens have no cubbyhole."""
+        is_current = self.exists and before == self.before
+        self.before = before
+        if self._path and not is_current:
             body = {"path": self._flag_path, "before": before}
             self.exists = self._session.call(self._doing("write"), "POST", self._path, body).status < 300
 
     def delete(self) -> None:
-        """Delete it, if it exists."""
+        """Delete the marker if it exists."""
         if self.exists:
             self.exists = self._session.call(self._doing("delete"), "DELETE", self._path).status >= 300
 
@@ -58,12 +62,12 @@ class _Marker:
 
 
 class TemporaryFlag(Fields):
-    """A path of the configuration with such a flag. It is a `TemporarySetting` beside being a part.
+    """A configuration path with a temporary flag. It is both an `EnginePart` and a `TemporarySetting`.
 
-    A kind puts it first among the bases of that part. The part then sees the flag as it was before.
+    List it first among the base classes of a part. The part then sees the flag's original value.
     """
 
-    #: The field. Its default is false, and a write of it alone leaves the other fields as they are.
+    #: The field's name. Its default is false, and writing it alone leaves the other fields unchanged.
     flag: str
     #: The part whose writes need it, such as "keys/".
     covered: str
@@ -91,33 +95,34 @@ class TemporaryFlag(Fields):
         return not self._session.is_absent(self._engine)
 
     def companions(self, fields: Mapping[str, Any]) -> dict[str, Any]:  # noqa: ARG002 - for subclasses
-        """The values that other fields must have while the flag is on, given the server's fields."""
+        """Return the values that other fields need while the flag is on, given the server's `fields`."""
         return {}
 
     def attach(self, backup: StoredEngine) -> None:
-        """Find out whether an interrupted restore has left the flag on. Call it before all else."""
+        """Detect whether an interrupted restore left the flag on. Call this before any other method."""
         self._on_in_backup = any(item.data.get(self.flag) for item in self.load(backup, None))
         self._held = self._marker.exists and self._is_on()
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """The server's fields, as they will be when the flag is put back."""
+        """Read the server's fields, as they will be once the flag is reverted."""
         fields = super().read(name)
         return fields | self._original if fields and self._held else fields
 
     def write(self, item: Item, found: Found) -> str:
-        """Write the backup's configuration. From then on, the flag has the backup's value for good."""
-        held, self._held = self._held, False  # the write is read back as it is
+        """Write the backup's configuration. After that, the flag keeps the backup's value."""
+        was_enabled = self._held
+        self._held = False  # so that the write is read back unaltered
         try:
-            refusal = super().write(item, found)
+            rejection = super().write(item, found)
         except BaoBackupError:
-            self._held = held
+            self._held = was_enabled
             raise
-        if refusal:
-            self._held = held
+        if rejection:
+            self._held = was_enabled
         else:
             self._prepared = False
             self._marker.delete()
-        return refusal
+        return rejection
 
     def plan(self, writes: int) -> Iterator[str]:
         """See `TemporarySetting`."""
@@ -143,7 +148,7 @@ class TemporaryFlag(Fields):
                 )
 
     def prepare(self) -> None:
-        """A new mount is open from its first moment, so nothing else should be left to do by then."""
+        """Write the marker in advance for a new mount, which is open to clients until the flag is set."""
         if self._wanted and self.protects and not self.is_mounted:
             self._marker.create({})
             self._prepared = True
@@ -159,17 +164,17 @@ class TemporaryFlag(Fields):
                 return ""
             companions = self.companions(fields)
             self._marker.create({name: fields.get(name) for name in companions})
-        self._held = True  # also if the response is lost
-        if not (refusal := self._set({self.flag: True} | companions)):
+        self._held = True  # even if the response is lost
+        if not (rejection := self._set({self.flag: True} | companions)):
             return ""
         self._held = False
-        return f"{self.flag} could not be enabled at {self.path('')} ({refusal}), so {self.without}"
+        return f"{self.flag} could not be enabled at {self.path('')} ({rejection}), so {self.without}"
 
     def revert(self) -> str:
         """See `TemporarySetting`."""
         if self._held:
-            if refusal := self._set(self._original):
-                return refusal
+            if rejection := self._set(self._original):
+                return rejection
             self._held = False
         self._marker.delete()
         return ""
@@ -178,10 +183,10 @@ class TemporaryFlag(Fields):
         """See `TemporarySetting`."""
         if not self._held:
             return ""
-        left = f"{self.flag} is still enabled at {self.path('')}: {why}"
+        warning = f"{self.flag} is still enabled at {self.path('')}: {why}"
         if self._marker.exists:
-            return f"{left}. To reset it, rerun the command with the same token, or run: {self._command}"
-        return f"{left}. To reset it, run: {self._command}"
+            return f"{warning}. To reset it, rerun the command with the same token, or run: {self._command}"
+        return f"{warning}. To reset it, run: {self._command}"
 
     @cached_property
     def _marker(self) -> _Marker:
@@ -193,24 +198,27 @@ class TemporaryFlag(Fields):
 
     @property
     def _command(self) -> str:
-        others = (f"{name}={value}" for name, value in self._marker.before.items())
-        return shlex.join(["bao", "write", self.path(""), f"{self.flag}=false", *others])
+        companions = (f"{name}={value}" for name, value in self._marker.before.items())
+        return shlex.join(["bao", "write", self.path(""), f"{self.flag}=false", *companions])
 
     def _set(self, fields: Mapping[str, Any]) -> str:
         """Write the flag with its companions, and read it back. Returns why that failed, or ""."""
         try:
-            refusal = self._session.post(self.path(""), fields, secrets=())
+            rejection = self._session.post(self.path(""), fields, secrets=())
         except (SecretNotWrittenError, SecretWriteUnknownError) as error:
-            refusal = error.why
+            rejection = error.why
         stored = bool((self._session.read(self.path("")) or {}).get(self.flag))
-        return "" if stored == fields[self.flag] else refusal or "the server ignored the write"
+        if stored == fields[self.flag]:
+            return ""
+        return rejection or "the server ignored the write"
 
     def _is_on(self) -> bool:
         return bool((self._session.read(self.path(""), optional=True) or {}).get(self.flag))
 
     def _why_impossible(self) -> str:
+        """Return why the token cannot read and update the flag, or "" if it can."""
         try:
-            lacking = self.lacking([Right(self.path(""), capability) for capability in ("read", "update")])
+            missing = self.lacking([Right(self.path(""), capability) for capability in ("read", "update")])
         except SecretNotWrittenError as error:
             return error.why
-        return f"the token lacks {', '.join(map(str, lacking))}" if lacking else ""
+        return f"the token lacks {', '.join(map(str, missing))}" if missing else ""

@@ -1,6 +1,7 @@
-"""The servers' known reasons for refusing a write, in our own words.
+"""Maps the known errors with which servers reject a write to messages that are safe to show.
 
-Servers answer many certain refusals with 500, and their texts may repeat a secret of the request.
+Servers report many definite rejections with status 500, and their error text may contain a secret from the
+request.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ class Reason(NamedTuple):
 
 TOO_LARGE = "the item is too large for the server"
 _LISTENER = "in the server's listener"
-#: What any write may get.
+#: Errors that any write may get.
 _COMMON = (
     Reason("check-and-set", CONFLICT),
     Reason("key being too large", "the path is too long for the server's storage"),
@@ -63,10 +64,11 @@ _COMMON = (
 
 
 def known_reason(reply: Reply, reasons: Sequence[Reason] = ()) -> str:
-    """The words of the first of these reasons, or of the common ones, that the response has. Or ""."""
+    """Return the message of the first known or common error that matches the response, or ""."""
     errors = reply.decode().get("errors")
     text = " ".join(map(str, errors)).lower() if isinstance(errors, list) else ""
-    for signs, words in (*reasons, *_COMMON):
-        if all(sign.lower() in text for sign in ((signs,) if isinstance(signs, str) else signs)):
-            return words
+    for fragments, message in (*reasons, *_COMMON):
+        required = (fragments,) if isinstance(fragments, str) else fragments
+        if all(fragment.lower() in text for fragment in required):
+            return message
     return ""

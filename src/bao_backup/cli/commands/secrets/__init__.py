@@ -1,1 +1,1 @@
-"""`bao-backup secrets` and its subcommands."""
+"""`bao-backup secrets`, with one module for each subcommand. Start with `command`."""

@@ -1,4 +1,4 @@
-"""`bao-backup secrets`: works with single secrets of a backup, without a server."""
+"""`bao-backup secrets`: the group of commands that work with single secrets of a backup."""
 
 from __future__ import annotations
 

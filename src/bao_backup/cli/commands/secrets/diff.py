@@ -47,18 +47,20 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
     """
     path = path.lstrip("/")
     with opening.open_all(old, new, listing=True) as opened:
-        sides = [ComparedBackup(each.source, each.unsealed.keyrings) for each in opened]
+        sides = [ComparedBackup(snapshot.source, snapshot.unsealed.keyrings) for snapshot in opened]
         differences, compared = compare_secrets(sides[0], sides[1], path, values=values)
         structure = [
             _structure_row(change, values=values) for change in compare_structure(sides[0], sides[1], path)
         ]
         now = opened[0].source.context.clock.now()
-        rows = Repeatable(lambda: chain((_row(each, now, values=values) for each in differences), structure))
-        known = compared or not path or any(has_path(side, path) for side in sides)
+        rows = Repeatable(
+            lambda: chain((_row(difference, now, values=values) for difference in differences), structure)
+        )
+        path_exists = compared or not path or any(has_path(side, path) for side in sides)
         with opened[0].reporter.aside():
-            if known and output == "json":
+            if path_exists and output == "json":
                 print_json_list(rows)
-            elif known:
+            elif path_exists:
                 columns = COLUMNS if structure else COLUMNS[:-1]
                 print_long_table(
                     columns,
@@ -68,13 +70,13 @@ def diff_command(*, opening: Opening, output: str, old: str, new: str, path: str
                     empty="no differences found",
                 )
                 write_lines(_field_lines(rows if values else ()))
-        report_gaps([(each, side.gaps) for each, side in zip(opened, sides, strict=True)])
-        if not known:
+        report_gaps([(snapshot, side.gaps) for snapshot, side in zip(opened, sides, strict=True)])
+        if not path_exists:
             raise SecretNotInBackupError(f"compare {path}", "neither backup has a secret at this path")
 
 
 def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:
-    """A change as it is printed in JSON. It has all fields of an item's row."""
+    """Return the JSON row for a structural change. It has all the fields of an item's row."""
     row: dict[str, Any] = {
         "change": change.change,
         "kind": change.subject,
@@ -91,8 +93,10 @@ def _structure_row(change: StructuralChange, *, values: bool) -> dict[str, Any]:
 
 
 def _row(difference: Difference, now: datetime, *, values: bool) -> dict[str, Any]:
-    """A difference as it is printed in JSON. It has the changed fields with `values`."""
-    secret, new, value = difference.secret, difference.new, difference.new_value
+    """Return the JSON row for a changed item. With `values`, it includes the changed fields."""
+    secret = difference.secret
+    new = difference.new
+    value = difference.new_value
     versioned = new is not None and new.mount.unversioned_name(new.place) is None
     row: dict[str, Any] = {
         "change": difference.change,
@@ -121,12 +125,13 @@ def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
 def _field_lines(rows: Iterable[Mapping[str, Any]]) -> Iterator[str]:
     for row in rows:
         for field, sides in row["fields"].items():
-            old, new = value_text(sides["old"]), value_text(sides["new"])
+            old = value_text(sides["old"])
+            new = value_text(sides["new"])
             yield f"\n{row['namespace']}{row['path']} {field}\n- {old}\n+ {new}"
 
 
 def _changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str, dict[str, Any]]:
-    """Field -> its value before and after. None: that side does not have the field."""
+    """Map each changed field to its old and new value. None means that side does not have the field."""
     return {
         field: {"old": old.get(field), "new": new.get(field)}
         for field in sorted({*old, *new})
@@ -135,4 +140,6 @@ def _changed_fields(old: Mapping[str, Any], new: Mapping[str, Any]) -> dict[str,
 
 
 def _version(secret: SecretSummary | None) -> int | None:
-    return secret.version or None if secret is not None else None
+    if secret is None:
+        return None
+    return secret.version or None

@@ -15,7 +15,7 @@ _GAP = "    "
 
 
 def secret_text(mount: Mount, name: str, secret: Secret) -> str:
-    """The whole secret: path, metadata if the engine has versions, and fields."""
+    """Format a whole secret: its path and metadata if the engine has versions, and its fields."""
     if mount.is_policies:  # as `policy read`
         return _without_controls(secret.data["policy"].replace("\r\n", "\n").strip())
     parts = []
@@ -34,7 +34,7 @@ def secret_text(mount: Mount, name: str, secret: Secret) -> str:
 
 
 def secret_json(secret: Secret) -> dict[str, Any]:
-    """The secret as the API returns it in `data`, so that the same filters work."""
+    """Return the secret in the shape of the API's response, so that the same filters work."""
     if secret.state is None:
         return {"data": secret.data}
     state = secret.state
@@ -51,7 +51,7 @@ def secret_json(secret: Secret) -> dict[str, Any]:
 def value_text(value: Any, *, rounded: bool = False) -> str:
     """Format a value as Go does: true, <nil>, [a b], map[k:v].
 
-    `rounded`: numbers as KV version 2 returns them, which passes them through a 64-bit float.
+    With `rounded`, numbers pass through a 64-bit float, as they do in KV version 2.
     """
     if value is None:
         return "<nil>"
@@ -61,19 +61,21 @@ def value_text(value: Any, *, rounded: bool = False) -> str:
         number = str(value) if isinstance(value, int) else bytes(value).decode()
         return _float_text(float(number)) if rounded else number
     if isinstance(value, Mapping):
-        return f"map[{' '.join(f'{key}:{value_text(value[key], rounded=rounded)}' for key in sorted(value))}]"
+        entries = (f"{key}:{value_text(value[key], rounded=rounded)}" for key in sorted(value))
+        return f"map[{' '.join(entries)}]"
     if isinstance(value, Sequence) and not isinstance(value, str):
-        return f"[{' '.join(value_text(each, rounded=rounded) for each in value)}]"
+        return f"[{' '.join(value_text(element, rounded=rounded) for element in value)}]"
     return str(value)
 
 
 def _float_text(number: float) -> str:
-    """As Go writes it in JSON: the fewest digits, and an exponent only for very large and small numbers."""
-    return format(Decimal(repr(number)).normalize(), "f" if not number or 1e-6 <= abs(number) < 1e21 else "e")
+    """Format a float like Go's JSON encoder: the fewest digits, and an exponent only for extreme values."""
+    notation = "f" if not number or 1e-6 <= abs(number) < 1e21 else "e"
+    return format(Decimal(repr(number)).normalize(), notation)
 
 
 def _table(title: str, rows: Mapping[str, Any]) -> str:
-    """Two columns below a title of the same width."""
+    """Format a key-value table below a title of the same width."""
     width = max([len("Key"), *map(len, rows)])
     lines = [("Key", "Value"), ("---", "-----"), *((key, value_text(rows[key])) for key in sorted(rows))]
     body = "\n".join(f"{key:<{width}}{_GAP}{value}" for key, value in lines)
@@ -81,7 +83,7 @@ def _table(title: str, rows: Mapping[str, Any]) -> str:
 
 
 def _without_controls(text: str) -> str:
-    """Remove control characters, which could manipulate the terminal. `--field` and JSON keep them."""
+    """Replace control characters, which could manipulate the terminal. `--field` and JSON keep them."""
     return "".join(c if c.isprintable() or c in "\n\t" else "\N{REPLACEMENT CHARACTER}" for c in text)
 
 
@@ -90,6 +92,6 @@ def _titled(title: str, line: str) -> str:
 
 
 def _title(title: str, width: int) -> str:
-    """The title between equals signs, at least two on each side."""
+    """Center a title between equals signs, with at least two on each side."""
     side = "=" * max(2, (width - len(title) - 2) // 2)
     return f"{side} {title} {side}"

@@ -55,7 +55,8 @@ def get_command(
     FILE|BACKUP is a local file, a stored backup, or "latest". The PATH of a policy is sys/policies/acl/NAME.
     """
     with opening.open(what) as opened:
-        snapshot, keyrings = opened.source, opened.unsealed.keyrings
+        snapshot = opened.source
+        keyrings = opened.unsealed.keyrings
         mount, name = find_engine(opened, namespace, path, raw=raw)
         if raw:
             entry = read_entry(snapshot, keyrings, mount, name)
@@ -66,7 +67,7 @@ def get_command(
         return
     _warn_of_deleted(secret, snapshot.context.clock.now())
     if field is not None:
-        if secret.data.get(field) is None:  # as `kv get`: a script would take "<nil>" for the value
+        if secret.data.get(field) is None:  # like `kv get`: a script would mistake "<nil>" for the value
             why = "the field's value is null" if field in secret.data else "the secret has no such field"
             raise SecretNotInBackupError(f"read the field {field} of {path}", why)
         text = value_text(secret.data[field], rounded=secret.state is not None)

@@ -79,8 +79,8 @@ def history_command(
             lookup=lookup_of(opening.backups, selected, context),
         )
     if output == "json":
-        before = {"path": path, "backups": history.backups, "notOpened": history.not_opened}
-        print_json_list(history.changes, name="changes", before={**before, "warnings": history.warnings})
+        header = {"path": path, "backups": history.backups, "notOpened": history.not_opened}
+        print_json_list(history.changes, name="changes", before={**header, "warnings": history.warnings})
     else:
         rows = Repeatable(lambda: _in_order(history))
         print_long_table(
@@ -94,7 +94,7 @@ def _in_order(history: History) -> Iterable[SecretChange | UnopenedBackup]:
     return merge(
         history.not_opened,
         history.changes,
-        key=lambda each: each.by if isinstance(each, SecretChange) else each.time,
+        key=lambda entry: entry.by if isinstance(entry, SecretChange) else entry.time,
     )
 
 
@@ -127,10 +127,11 @@ def _row(each: SecretChange | UnopenedBackup) -> tuple[str, ...]:
 
 
 def _value_lines(changes: Iterable[SecretChange]) -> Iterator[str]:
-    for each in changes:
-        if isinstance(each.fields, dict):
-            yield f"\n{one_line(each.namespace + each.path)}, {each.change} by {time_in_words(each.by)}"
-            for name, value in sorted(each.fields.items()):
+    for change in changes:
+        if isinstance(change.fields, dict):
+            path = one_line(change.namespace + change.path)
+            yield f"\n{path}, {change.change} by {time_in_words(change.by)}"
+            for name, value in sorted(change.fields.items()):
                 yield "\n    ".join(map(printable, f"  {name}: {value_text(value)}".split("\n")))
 
 
@@ -141,7 +142,7 @@ def _print_summary(history: History, *, explains: bool) -> None:
         print_message(_RESTORE)
     if history.not_opened:
         count = f"{len(history.not_opened)} of {len(history.not_opened) + len(history.backups)} backups"
-        hints = dict.fromkeys(each.hint for each in history.not_opened if each.hint)
+        hints = dict.fromkeys(backup.hint for backup in history.not_opened if backup.hint)
         print_message(
             "\n  ".join((f"warning: the history is incomplete: {count} could not be opened", *hints))
         )

@@ -52,16 +52,20 @@ def list_command(
     adds the auth methods, and the storage area of each mount, as `diff` and warnings name it.
     """
     with opening.open(what, listing=True) as opened:
-        snapshot, keyrings, gaps = opened.source, opened.unsealed.keyrings, Gaps()
+        snapshot = opened.source
+        keyrings = opened.unsealed.keyrings
+        gaps = Gaps()
         if path.strip("/"):
             mount, below = find_engine(opened, namespace, path, raw=raw, values=False)
-            found = (list_entries if raw else list_secrets)(snapshot, keyrings, mount, below, gaps)
+            list_names = list_entries if raw else list_secrets
+            secrets = list_names(snapshot, keyrings, mount, below, gaps)
             with opened.reporter.aside():
-                _print_secrets(mount, found, output, snapshot.context.clock.now())
-                if below and not found:
-                    hint = ("" if raw else find_similar(snapshot, keyrings, mount, below)) or "check the path"
+                _print_secrets(mount, secrets, output, snapshot.context.clock.now())
+                if below and not secrets:
+                    suggestion = "" if raw else find_similar(snapshot, keyrings, mount, below)
+                    hint = suggestion or "check the path"
                     print_message(printable(f"warning: nothing was found under {path}; {hint}"))
-                elif not found:
+                elif not secrets:
                     print_message(printable(f"{mount.full_path} is empty in this backup"))
         else:
             mounts = _find_mounts(opened, namespace, gaps, raw=raw)
@@ -71,33 +75,39 @@ def list_command(
 
 
 def _find_mounts(opened: OpenSnapshot, namespace: str, gaps: Gaps, *, raw: bool) -> list[Mount]:
-    """The engines of a namespace and of those below it. Raises SecretNotInBackupError."""
-    found = read_mounts(opened.source, opened.unsealed.keyrings, everywhere=True, gaps=gaps)
+    """Return the engines of a namespace and its descendants. Raises SecretNotInBackupError."""
+    collector = read_mounts(opened.source, opened.unsealed.keyrings, everywhere=True, gaps=gaps)
     gaps.closed = {path for path in gaps.closed if path.startswith(namespace) or namespace.startswith(path)}
-    if namespace not in found.namespaces:
+    if namespace not in collector.namespaces:
         report_gaps([(opened, gaps)])
         why = f"there is no namespace {namespace}, or its keys were not given"
         raise SecretNotInBackupError("list the engines", why, hint="omit --namespace to list all namespaces")
-    mounts = (*found.mounts, *(found.auth_mounts if raw else ()))
-    return [each for each in mounts if each.namespace.startswith(namespace)]
+    mounts = (*collector.mounts, *(collector.auth_mounts if raw else ()))
+    return [mount for mount in mounts if mount.namespace.startswith(namespace)]
 
 
 def _print_mounts(mounts: list[Mount], output: str, *, raw: bool) -> None:
-    areas = [{"area": m.engine_folder.decode().removesuffix("/")} if raw else {} for m in mounts]
-    pairs = list(zip(mounts, areas, strict=True))
+    documents = []
+    rows = []
+    for mount in mounts:
+        document = {
+            "namespace": mount.namespace,
+            "path": mount.path,
+            "type": mount.type,
+            "version": mount.version,
+        }
+        cells = [mount.namespace or "-", mount.path, mount.type, str(mount.version) if mount.is_kv else "-"]
+        if raw:
+            area = mount.engine_folder.decode().removesuffix("/")
+            document["area"] = area
+            cells.append(area)
+        documents.append(document)
+        rows.append(tuple(cells))
     if output == "json":
-        print_json(
-            [
-                {"namespace": m.namespace, "path": m.path, "type": m.type, "version": m.version} | area
-                for m, area in pairs
-            ]
-        )
+        print_json(documents)
         return
-    rows = [
-        (m.namespace or "-", m.path, m.type, str(m.version) if m.is_kv else "-", *area.values())
-        for m, area in pairs
-    ]
-    print_table(("NAMESPACE", "PATH", "ENGINE", "VERSION", *["AREA"] * raw), rows, empty="no mounts found")
+    columns = ("NAMESPACE", "PATH", "ENGINE", "VERSION")
+    print_table((*columns, "AREA") if raw else columns, rows, empty="no mounts found")
 
 
 def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now: datetime) -> None:
@@ -106,7 +116,7 @@ def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now
         return mount.path + listed.name, str(described.get("version", "-")), described.get("state", "-")
 
     if output == "json":
-        print_json_list({"path": mount.path + each.name, **_describe(each, now)} for each in found)
+        print_json_list({"path": mount.path + secret.name, **_describe(secret, now)} for secret in found)
     else:
         print_long_table(
             ("PATH", "VERSION", "STATE"), found, row, right=("VERSION",), empty="no secrets found"
@@ -114,7 +124,7 @@ def _print_secrets(mount: Mount, found: Iterable[ListedSecret], output: str, now
 
 
 def _describe(listed: ListedSecret, now: datetime) -> dict[str, Any]:
-    """The current version of a secret, and its state."""
+    """Return the JSON fields for a secret's current version and its state, where they apply."""
     if listed.metadata is None:
         return {} if listed.stock is Stock.THERE else {"state": listed.stock.value}
     return {"version": listed.metadata.current, "state": listed.stock.describe(listed.metadata.find(0), now)}

@@ -139,11 +139,11 @@ def restore_command(  # noqa: PLR0913 - its options
     request = ItemRequest(
         path, recursive, overwrite, into, version or 0, namespace, enable, allow_lost_restrictions
     )
-    with closing(ItemRestore(request, access)) as items, opening.open(what) as opened:
+    with closing(ItemRestore(request, access)) as restorer, opening.open(what) as opened:
         warn = warner(opened)
-        warn(f"the leader is {items.address}")
-        restore = items.plan(opened.source, opened.unsealed, binary_of(opened.named, server_binary), warn)
-        options = RestoreOptions(server=items.address.endpoint.address, **flags)
+        warn(f"the leader is {restorer.address}")
+        restore = restorer.plan(opened.source, opened.unsealed, binary_of(opened.named, server_binary), warn)
+        options = RestoreOptions(server=restorer.address.endpoint.address, **flags)
         if isinstance(restore, OneRestore):
             restore_one(opened, restore, options)
         else:

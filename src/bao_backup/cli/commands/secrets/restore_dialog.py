@@ -1,8 +1,7 @@
-"""Shows the plan of a restore of many items, asks, and says what was written.
+"""The user interface of `secrets restore`: shows the plan, asks for confirmation, and reports the outcome.
 
-Shows which secret or policy replaces which, asks, and says that it is restored.
-
-The command that overwrites one item of a plan, made from the `secrets restore` that runs.
+It handles both single and bulk restores, and suggests the commands that overwrite items which could not be
+compared.
 """
 
 from __future__ import annotations
@@ -33,7 +32,7 @@ _MAY_WAIT = "if the loss made a backup shrink, retention stays paused until you 
 
 @dataclass(frozen=True, kw_only=True)
 class RestoreOptions:
-    """What the command line says about a restore."""
+    """The command-line options that control the confirmation and the output of a restore."""
 
     #: The address of the leader.
     server: str
@@ -43,19 +42,19 @@ class RestoreOptions:
 
 
 def restore_items(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
-    """Show, confirm and write."""
+    """Show the plan of a bulk restore, ask for confirmation, and write."""
     with opened.reporter.aside():
         _show_plan(opened, restore, options)
     try:
         _carry_out(opened, restore, options)
     finally:
-        if options.output == "json":  # also after a failure: it says what was written
+        if options.output == "json":  # even after a failure, because it reports what was written
             with opened.reporter.aside():
                 _print_document(restore, options)
 
 
 def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOptions) -> None:
-    """Raise ConfigurationError unless a person agrees, or --yes was given."""
+    """Raise ConfigurationError unless the user confirms, or --yes was given."""
     doing = f"restore {what}"
     if options.yes:
         return
@@ -67,18 +66,18 @@ def confirm(opened: OpenSnapshot, what: str, question: str, options: RestoreOpti
 
 
 def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
-    """Name the backups that retention waits for: a restore ends no mark.
+    """Print the backups whose `shrunk` mark pauses retention, since a restore does not clear marks.
 
-    A file tells of no marks, so it gets a general reminder, and only after the loss of `many`.
+    A local file has no marks, so it gets a general reminder, and only after a `bulk` restore.
     """
     text = _MAY_WAIT if many else ""
     if (selected := opened.named.selected) is not None:
         try:
-            marked = ", ".join(short_name(each.key) for each in selected.backups() if each.shrunk)
-            text = (
-                marked
-                and f"retention stays paused until you run bao-backup accept; marked as shrunk: {marked}"
-            )
+            marked = ", ".join(short_name(backup.key) for backup in selected.backups() if backup.shrunk)
+            if marked:
+                text = f"retention stays paused until you run bao-backup accept; marked as shrunk: {marked}"
+            else:
+                text = ""
         except StorageError as error:  # the restore itself has succeeded
             text = f"{_MAY_WAIT}; cannot list the backups: {error.why}"
     if text:
@@ -87,6 +86,7 @@ def remind_of_marks(opened: OpenSnapshot, *, many: bool) -> None:
 
 
 def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
+    """Check the token's capabilities, confirm and write unless this is a dry run, and print the outcome."""
     try:
         restore.check_rights()
     except SecretNotWrittenError as error:
@@ -109,14 +109,14 @@ def _carry_out(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
 
 
 def _outcome(restore: ManyRestore) -> str:
-    """The closing line. It names all that may still differ from the backup."""
+    """Return the final line of output, which counts everything that may still differ from the backup."""
     counts = restore.counts
-    remains = {
+    unrestored = {
         "changed on the server and not overwritten": counts[Action.CHANGED] - restore.kept,
         "different on the server and never replaced": restore.kept,
         "not compared": counts[Action.NOT_COMPARED],
     }
-    notes = [f"{count:,} {what}" for what, count in remains.items() if count]
+    notes = [f"{count:,} {label}" for label, count in unrestored.items() if count]
     if restore.written:
         return "; ".join([f"{restore.written:,} restored", *notes])
     return "; ".join(["nothing was written", *notes]) if notes else "nothing to restore"
@@ -125,10 +125,11 @@ def _outcome(restore: ManyRestore) -> str:
 def _show_plan(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptions) -> None:
     if options.output != "json":
         print_long_table(("ACTION", "PATH", "NOTE"), restore.steps, astuple, text="NOTE")
-    elif not (options.yes or options.dry_run):  # standard output is kept for the document
+    elif not (options.yes or options.dry_run):  # standard output is reserved for the JSON result
         for step in restore.steps:
             if step.action.writes:
-                print_message(printable(f"{step.action} {step.path}" + (step.note and f": {step.note}")))
+                note = f": {step.note}" if step.note else ""
+                print_message(printable(f"{step.action} {step.path}{note}"))
     counts = ", ".join(f"{action}: {count:,}" for action, count in restore.counts.items() if count)
     print_message(f"plan: {counts}")
     for warning in restore.warnings:
@@ -152,14 +153,20 @@ def _show_plan(opened: OpenSnapshot, restore: ManyRestore, options: RestoreOptio
 
 
 def _print_document(restore: ManyRestore, options: RestoreOptions) -> None:
-    head = {"server": options.server, "dryRun": options.dry_run, "counts": restore.counts}
-    head |= {"written": restore.written, "refused": restore.refused, "heldBack": restore.held_back}
-    head |= {"warnings": [*restore.earlier_warnings, *restore.warnings]}
-    print_json_list(restore.steps, name="plan", before=head)
+    header = {
+        "server": options.server,
+        "dryRun": options.dry_run,
+        "counts": restore.counts,
+        "written": restore.written,
+        "refused": restore.refused,
+        "heldBack": restore.held_back,
+        "warnings": [*restore.earlier_warnings, *restore.warnings],
+    }
+    print_json_list(restore.steps, name="plan", before=header)
 
 
 def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptions) -> None:
-    """Show, confirm and write. Prints only names."""
+    """Show what a single restore replaces, ask for confirmation, and write. No value is printed."""
     with opened.reporter.aside():
         now = opened.source.context.clock.now()
         print_message(printable(f"from the backup: {_describe(restore.secret, now)}"))
@@ -170,7 +177,8 @@ def restore_one(opened: OpenSnapshot, restore: OneRestore, options: RestoreOptio
     if restore.warnings:
         fields["note"] = restore.steps[0].note
     if options.dry_run:
-        text, fields = "dry run: nothing was written", fields | {"dryRun": True}
+        text = "dry run: nothing was written"
+        fields = fields | {"dryRun": True}
     else:
         confirm(opened, restore.path, "Write it?", options)
         restore.write()
@@ -204,26 +212,31 @@ def _present(restore: OneRestore) -> str:
 
 
 def overwrite_command(opened: OpenSnapshot, server_path: str) -> str:
-    """The same backup, keys and server, with only the item that has this path at the server."""
-    given = click.get_current_context().params
+    """Return a command that overwrites only `server_path`, with this run's backup, keys and server."""
+    params = click.get_current_context().params
     line = CommandLine.current().without("recursive", "enable", "overwrite", "dry_run")
-    path, into, options = server_path.removeprefix(given["namespace"]), given["into"], ["--overwrite"]
-    if into and not given["recursive"]:
-        path = given["path"]
+    path = server_path.removeprefix(params["namespace"])
+    into = params["into"]
+    options = ["--overwrite"]
+    if into and not params["recursive"]:
+        path = params["path"]
     elif into:
-        folder = into[1:] if into.startswith("/") else given["namespace"] + into
-        path = f"{given['path'].rstrip('/')}/{server_path.removeprefix(folder).lstrip('/')}"
-        line, options = line.without("into"), ["--into", f"/{server_path}", *options]
+        folder = into[1:] if into.startswith("/") else params["namespace"] + into
+        path = f"{params['path'].rstrip('/')}/{server_path.removeprefix(folder).lstrip('/')}"
+        line = line.without("into")
+        options = ["--into", f"/{server_path}", *options]
     # `latest` may be another backup by the time this runs. A URL also selects the target, so it stays.
-    is_exact = opened.named.selected is None or "://" in given["what"]
-    backup = given["what"] if is_exact else short_name(opened.named.stored.key)
+    is_exact = opened.named.selected is None or "://" in params["what"]
+    backup = params["what"] if is_exact else short_name(opened.named.stored.key)
     return format_command(_with_last_arguments(line, [backup, path]).with_options(*options))
 
 
 def _with_last_arguments(line: CommandLine, arguments: list[str]) -> CommandLine:
-    parts, left = [*line.parts], [*arguments]
+    """Return the command line with its last positional arguments replaced by `arguments`."""
+    parts = [*line.parts]
+    remaining = [*arguments]
     for index, part in reversed(list(enumerate(parts))):
         if not part.parameter:
-            words = [left.pop() if left and word != "--" else word for word in reversed(part.words)]
+            words = [remaining.pop() if remaining and word != "--" else word for word in reversed(part.words)]
             parts[index] = Part("", tuple(reversed(words)))
     return CommandLine(tuple(parts))

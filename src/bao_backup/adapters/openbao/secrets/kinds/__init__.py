@@ -1,6 +1,7 @@
-"""The kinds of engines that are restorable beside KV, policies and roles: one file and one line each.
+"""The engine types that can be restored in addition to KV, policies and auth roles.
 
-`kind.py` has their interface. `core/secrets/api_paths.py` gives their paths to `secrets list` and `history`.
+Each has a module here and an entry in `KINDS`. Start with their base classes in `../kind.py`.
+`core/secrets/api_paths.py` provides their paths for `secrets list` and `history`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Database connections and their roles (https://openbao.org/api-docs/secret/databases/).
 
-All is read from records, since no API returns a connection's password. No refusal quotes the server: a
-driver's error may hold the password.
+Everything is read from storage records, since no API returns a connection's password. Error messages never
+quote the server, because a driver's error may contain the password.
 """
 
 from __future__ import annotations
@@ -27,8 +27,9 @@ _CONNECTIONS = "config/"
 _SECOND = 10**9
 _CREDENTIAL_TYPES = {0: "password", 1: "rsa_private_key", 2: "client_certificate"}
 _URL = "connection_url"
-_DETAILS, _POLICY = "connection_details", "password_policy"
-#: What a plugin adds to the details by itself.
+_DETAILS = "connection_details"
+_POLICY = "password_policy"
+#: The connection detail that a plugin adds on its own.
 _DERIVED = "supported_credential_types"
 _ENTERPRISE_FLAGS = ("skip_static_role_import_rotation", "disable_automated_rotation")
 _STALE = "the database is down, or the password was rotated after the backup"
@@ -114,41 +115,45 @@ class _Role(msgspec.Struct):
 
 
 class _Records(Fields):
-    """A folder of the API whose items are read from the storage folder `stored`."""
+    """An API folder whose items are read from the records in `storage_folder`."""
 
     stored: str
     creates = "create"
-    blocks = quotes_server = False
+    blocks = False
+    quotes_server = False
     reasons = _REASONS
 
     @abstractmethod
     def decode(self, name: str, text: bytes) -> Item:
-        """Raises DecodeError or UnknownFieldsError for an unknown form."""
+        """Decode a record into an item. Raises DecodeError or UnknownFieldsError for an unknown format."""
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """From the records. A role without a password policy has that of its connection."""
-        inherited = {
+        """Load the items from their records, each with its password policy as a dependency.
+
+        A role without a password policy inherits that of its connection.
+        """
+        connection_policies = {
             connection: (read_data(text) or {}).get(_POLICY)
             for connection, text in backup.records(_CONNECTIONS)
         }
-        for each, text in backup.records(self.stored):
-            if name in (None, each):
+        for record_name, text in backup.records(self.stored):
+            if name in (None, record_name):
                 try:
-                    item = self.decode(each, text)
+                    item = self.decode(record_name, text)
                 except (msgspec.DecodeError, UnknownFieldsError) as error:
-                    item = unknown_form(each, error)
-                own = (item.data.get("credential_config") or item.data).get(_POLICY)
-                policy = own or inherited.get(item.data.get("db_name", ""))
+                    item = unknown_form(record_name, error)
+                own_policy = (item.data.get("credential_config") or item.data).get(_POLICY)
+                policy = own_policy or connection_policies.get(item.data.get("db_name", ""))
                 yield replace(item, needs=(*item.needs, PASSWORD_POLICIES + policy)) if policy else item
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """The roles of a connection."""
+        """Load the roles that use the selected connections."""
         items = self.load(backup, None) if prefix == _CONNECTIONS else ()
         return (item for item in items if item.absent or name in (None, item.data["db_name"]))
 
 
 class Connections(_Records):
-    """The server logs in before it stores one, so a stale password never replaces a valid one."""
+    """Connections. The server logs in before storing one, so a stale password never replaces a valid one."""
 
     stored = _CONNECTIONS
     stage: int = Stage.BASIS
@@ -157,7 +162,7 @@ class Connections(_Records):
     has_schema = False  # the plugin gets all other fields
 
     def decode(self, name: str, text: bytes) -> Item:
-        """The details of the plugin stand beside the other fields."""
+        """Decode a connection, with the plugin's details flattened into the other fields."""
         record = decode_record(text, _Connection)
         data = record.connection_details | {
             "plugin_name": record.plugin_name,
@@ -172,45 +177,52 @@ class Connections(_Records):
         ]
         if record.rotation_schedule or record.rotation_period or record.rotation_policy:
             notes.append("its password rotation schedule is not restored")
-        notes += (f"{name} is not restored" for name in _ENTERPRISE_FLAGS if getattr(record, name))
+        notes += (f"{flag} is not restored" for flag in _ENTERPRISE_FLAGS if getattr(record, flag))
         return Item(name, data, note="; ".join(notes))
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """In the form of a write."""
+        """Read a connection, and convert it to the format of a write request."""
         if (fields := super().read(name)) is None:
             return None
         statements = {"root_rotation_statements": fields.get("root_credentials_rotate_statements")}
         return (fields.get(_DETAILS) or {}) | fields | statements
 
     def look(self, item: Item) -> Found:
-        """Say when nothing proves the password."""
-        found = super().look(item)
-        if found.presence is Presence.MISSING and not item.data["verify_connection"]:
-            return replace(found, warning="its password is not tested, because verify_connection is off")
-        return found
+        """Compare a connection, and warn if the write will not verify its password."""
+        comparison = super().look(item)
+        if comparison.presence is Presence.MISSING and not item.data["verify_connection"]:
+            return replace(comparison, warning="its password is not tested, because verify_connection is off")
+        return comparison
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
-        """An overwrite is always verified. The server keeps each detail that it is not sent."""
+        """Return the body of the write request. An overwrite always verifies the connection.
+
+        The server keeps the details that a write omits, so those that only it has are cleared.
+        """
         if not found.state:
             return super().body(item, found)
-        added = dict.fromkeys(_added_details(item, self.read(item.name) or {}), "")
-        return super().body(item, found) | added | {"verify_connection": True}
+        cleared = dict.fromkeys(_added_details(item, self.read(item.name) or {}), "")
+        return super().body(item, found) | cleared | {"verify_connection": True}
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """Also the details that only the server has."""
+        """Return the changed fields, including the details that only the server has."""
         return sorted([*super().differing(item, fields), *_added_details(item, fields)])
 
     def split(self, item: Item, fields: Mapping[str, Any]) -> tuple[dict[str, Any], list[str]]:
-        """The server masks a password in the URL, and escapes what else it takes for a URL."""
-        visible, unseen = super().split(item, fields)
-        ours, theirs = unquote(str(visible.get(_URL))), unquote(str(fields.get(_URL)))
-        before, masked, after = theirs.partition(":xxxxx@")
-        if masked and ours.startswith(f"{before}:") and ours.endswith(f"@{after}"):
+        """Split the fields, allowing for how the server rewrites the connection URL.
+
+        It masks a password in the URL, and escapes any value that it can parse as a URL.
+        """
+        visible, hidden = super().split(item, fields)
+        backup_url = unquote(str(visible.get(_URL)))
+        server_url = unquote(str(fields.get(_URL)))
+        before, masked, after = server_url.partition(":xxxxx@")
+        if masked and backup_url.startswith(f"{before}:") and backup_url.endswith(f"@{after}"):
             del visible[_URL]
-            unseen.append(f"the password in {_URL}")
-        elif ours == theirs:
+            hidden.append(f"the password in {_URL}")
+        elif backup_url == server_url:
             visible.pop(_URL, None)
-        return visible, unseen
+        return visible, hidden
 
 
 class Roles(_Records):
@@ -219,7 +231,7 @@ class Roles(_Records):
     stored = "role/"
 
     def decode(self, name: str, text: bytes) -> Item:
-        """Durations are stored in nanoseconds."""
+        """Decode a dynamic role. Durations are stored in nanoseconds."""
         record = decode_record(text, _Role)
         statements = decode_record(record.statements, _Statements)
         data = {
@@ -241,7 +253,7 @@ class StaticRoles(_Records):
     stage: int = Stage.ITEM + 1
 
     def decode(self, name: str, text: bytes) -> Item:
-        """It has a period or a schedule."""
+        """Decode a static role, which has either a rotation period or a schedule."""
         record = decode_record(text, _Role)
         if record.static_account is None:
             return unknown_form(name)
@@ -259,12 +271,13 @@ class StaticRoles(_Records):
         return Item(name, _common(record) | data, needs=(self._engine + _CONNECTIONS + record.db_name,))
 
     def look(self, item: Item) -> Found:
-        """The plan names the rotation."""
-        found, user = super().look(item), item.data["username"]
-        if found.presence is Presence.MISSING:
+        """Compare a static role, and note that writing it may rotate the user's password."""
+        comparison = super().look(item)
+        user = item.data["username"]
+        if comparison.presence is Presence.MISSING:
             loss = f"the server rotates the password of {user} immediately: clients must read the new one"
-            return replace(found, loss=loss)
-        return replace(found, warning=f"the server rotates the password of {user} if a rotation is due")
+            return replace(comparison, loss=loss)
+        return replace(comparison, warning=f"the server rotates the password of {user} if a rotation is due")
 
 
 def _added_details(item: Item, fields: Mapping[str, Any]) -> list[str]:

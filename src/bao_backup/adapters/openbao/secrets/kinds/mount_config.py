@@ -25,56 +25,61 @@ class KvSetting(Setting):
     whole = False
 
     def decode(self, text: bytes) -> dict[str, Any] | None:
-        """The record is a protobuf message."""
-        if fields := engine_config(text) if text else {}:
+        """Decode the record, which is a protobuf message."""
+        fields = engine_config(text) if text else {}
+        if fields:
             check_engine_config(text)
         return fields
 
     def look(self, item: Item) -> Found:
-        """The limits rule all secrets, so they are missing only in an engine that has none."""
-        found = super().look(item)
-        if found.presence is Presence.MISSING and self._session.list(f"{self._engine}metadata/"):
+        """Compare the limits. They apply to all secrets, so they count as missing only in an empty engine."""
+        comparison = super().look(item)
+        if comparison.presence is Presence.MISSING and self._session.list(f"{self._engine}metadata/"):
             note = "the server has no such settings, and they would also apply to its other secrets"
-            return replace(found, presence=Presence.DIFFERENT, note=note)
-        return found
+            return replace(comparison, presence=Presence.DIFFERENT, note=note)
+        return comparison
 
 
 class KubernetesSetting(Setting):
-    """The cluster that reviews the tokens of Kubernetes logins."""
+    """The configuration of Kubernetes auth: the cluster that reviews login tokens."""
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """Newer servers say whether they have a reviewer's token."""
-        wanted = bool(item.data.get(_REVIEWER))
-        is_other = fields.get(f"{_REVIEWER}_set", wanted) != wanted
-        return super().differing(item, fields) + [_REVIEWER] * is_other
+        """Return the changed fields. Newer servers also report whether a reviewer JWT is set."""
+        backup_has_jwt = bool(item.data.get(_REVIEWER))
+        changed = super().differing(item, fields)
+        if fields.get(f"{_REVIEWER}_set", backup_has_jwt) != backup_has_jwt:
+            changed.append(_REVIEWER)
+        return changed
 
 
 class JwtSetting(Setting):
-    """The provider of JWT and OIDC logins. The server asks it before it stores the configuration."""
+    """The configuration of JWT and OIDC auth. The server contacts the provider before storing it."""
 
     reasons = tuple(
         Reason(
-            f"error checking {what}", f"the server cannot fetch its {field}; try again when that URL responds"
+            f"error checking {label}",
+            f"the server cannot fetch its {field}; try again when that URL responds",
         )
-        for what, field in (("oidc discovery URL", "oidc_discovery_url"), ("jwks URL", "jwks_url"))
+        for label, field in (("oidc discovery URL", "oidc_discovery_url"), ("jwks URL", "jwks_url"))
     )
 
 
 class CertSetting(Setting):
-    """The options of certificate logins. Those that only Vault has restrict nothing."""
+    """The configuration of cert auth. The options that only Vault has are not restrictions."""
 
     whole = False
     defaults: Mapping[str, Any] = {"role_cache_size": 200}
 
 
 def setting_of(session: Session, mount: Mount, engine: str = "") -> Setting | None:
-    """The configuration of this mount at the server, or of the like one at `engine`. None if it has none."""
-    engine, kind = engine or mount.full_path, kind_of(mount.type) if is_auth(mount) else ""
+    """Return the part that restores a mount's configuration, if any. `engine` overrides the mount's path."""
+    engine = engine or mount.full_path
+    auth_type = kind_of(mount.type) if is_auth(mount) else ""
     if mount.is_kv and mount.version == 2:
         return KvSetting(session, engine, "config")
-    if kind == "kubernetes":
+    if auth_type == "kubernetes":
         renamed = {"host": "kubernetes_host", "ca_cert": "kubernetes_ca_cert"}
         return KubernetesSetting(session, engine, "config", renamed=renamed, hidden=[_REVIEWER])
-    if kind == "jwt":
+    if auth_type == "jwt":
         return JwtSetting(session, engine, "config", hidden=["oidc_client_secret", "provider_config"])
-    return CertSetting(session, engine, "config") if kind == CERT else None
+    return CertSetting(session, engine, "config") if auth_type == CERT else None

@@ -1,6 +1,6 @@
-"""A PKI engine, in the order of its writes: configuration, issuers, revocations, keys, CRLs and roles.
+"""Restores a PKI engine, in this order: configuration, issuers, revocations, keys, CRLs and roles.
 
-All is read from records. The API has no import for a certificate that is not revoked.
+Everything is read from storage records. The API cannot import a certificate that is not revoked.
 """
 
 from __future__ import annotations
@@ -34,12 +34,14 @@ from bao_backup.core.secrets.plan import CONFLICT, Found, Presence
 
 _Decoder = Callable[[bytes], dict[str, Any] | None]
 _CEL = "cel/roles/"
-_GRACE, _PAUSE = "auto_rebuild_grace_period", "pause_duration"
-_ACME, _CLUSTER = "config/acme", "config/cluster"
+_GRACE = "auto_rebuild_grace_period"
+_PAUSE = "pause_duration"
+_ACME = "config/acme"
+_CLUSTER = "config/cluster"
 
 
 class Referring(Fields):
-    """Objects that may name an issuer by its id, such as roles. `record`: their path in the storage."""
+    """Objects that may refer to an issuer by ID, such as roles. `record` is their storage path."""
 
     #: Vault takes it, and only its Enterprise edition returns it.
     ignored = frozenset({"no_store_metadata"})
@@ -48,46 +50,58 @@ class Referring(Fields):
 
     def __init__(self, authority: Authority, path: str, record: str, decode: _Decoder) -> None:
         super().__init__(authority.session, authority.engine, path)
-        self._authority, self._record, self._decode = authority, record, decode
+        self._authority = authority
+        self._record = record
+        self._decode = decode
 
     def names(self) -> Iterator[str]:
-        """Only OpenBao has the path of CEL roles."""
-        return (
-            iter(self._session.list(self.path(""), optional=True)) if self.prefix == _CEL else super().names()
-        )
+        """Return the names on the server. The path of CEL roles is optional, since only OpenBao has it."""
+        if self.prefix == _CEL:
+            return iter(self._session.list(self.path(""), optional=True))
+        return super().names()
 
     def read(self, name: str) -> dict[str, Any] | None:
-        """Likewise."""
+        """Read an object. The path of CEL roles is optional, since only OpenBao has it."""
         return self._session.read(self.path(name), optional=self.prefix == _CEL)
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """With the issuers that each refers to."""
-        return (self._item(backup, *pair) for pair in backup.records(self._record) if name in (None, pair[0]))
+        """Load the objects, each with the issuers that it refers to as dependencies."""
+        return (
+            self._item(backup, record_name, text)
+            for record_name, text in backup.records(self._record)
+            if name in (None, record_name)
+        )
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """Those that have the id of a restored issuer."""
+        """Load the objects that refer to one of the selected issuers by ID."""
         issuers = self._authority.select(backup, ISSUER, name) if prefix == ISSUER else {}
         items = self.load(backup, None) if issuers else ()
         return (item for item in items if issuers.keys() & {*item.settings.get("references", ())})
 
     def look(self, item: Item) -> Found:
-        """One that still has the id of a lost issuer is missing."""
-        live, found = self._authority.live, super().look(self._authority.translate(item))
-        lost = any(each not in live.all(ISSUER) for each in item.settings["references"])
-        if lost and super().look(item).presence is Presence.SAME:
-            found = Found(Presence.MISSING, found.state, "updated to the new id of its issuer")
-        return replace(found, guarded=True)
+        """Compare an object. If it is unchanged but refers to a deleted issuer, it counts as missing."""
+        live = self._authority.live
+        comparison = super().look(self._authority.translate(item))
+        has_lost_issuer = any(issuer_id not in live.all(ISSUER) for issuer_id in item.settings["references"])
+        if has_lost_issuer and super().look(item).presence is Presence.SAME:
+            comparison = Found(Presence.MISSING, comparison.state, "updated to the new id of its issuer")
+        return replace(comparison, guarded=True)
 
     def write(self, item: Item, found: Found) -> str:
-        """The ids are known only now, so the check for a change is here."""
+        """Check for a concurrent change, then write with the new issuer IDs, which are only known now."""
         if super().look(item).state != found.state:
             return CONFLICT
         return super().write(self._authority.translate(item), found)
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """Vault stores a role's default digest as 0 or as 256, by the issuer that it finds at that time."""
-        same = {item.data.get("signature_bits"), fields.get("signature_bits")} == {0, 256}
-        return [name for name in super().differing(item, fields) if not (same and name == "signature_bits")]
+        """Return the changed fields, treating `signature_bits` 0 and 256 as equal.
+
+        Vault stores a role's default as either, depending on the issuer that it finds at that time.
+        """
+        bits_match = {item.data.get("signature_bits"), fields.get("signature_bits")} == {0, 256}
+        return [
+            name for name in super().differing(item, fields) if not (bits_match and name == "signature_bits")
+        ]
 
     def _item(self, backup: StoredEngine, name: str, text: bytes) -> Item:
         try:
@@ -102,7 +116,7 @@ class Referring(Fields):
         return Item(name, fields, {"references": references}, needs=tuple(needs))
 
     def _needs(self, fields: Mapping[str, Any]) -> list[str]:  # noqa: ARG002 - for subclasses
-        """The paths in the engine that it depends on, beside issuers."""
+        """Return the paths in the engine that an object depends on, other than issuers."""
         return []
 
 
@@ -111,72 +125,93 @@ class Config(Referring):
 
     def __init__(self, authority: Authority, path: str, stage: int, record: str = "") -> None:
         super().__init__(authority, path, record or path, CONFIGS[path].decode)
-        self.stage, self.with_enable = stage, stage < Stage.BASIS
+        self.stage = stage
+        self.with_enable = stage < Stage.BASIS
+        self.defaults = CONFIGS[path].defaults
         # Only ACME lets clients get certificates.
-        self.defaults, self.whole = CONFIGS[path].defaults, path == _ACME
+        self.whole = path == _ACME
 
-    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
-        """Nothing if it was never written."""
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
+        """Load the configuration from its record. Yield no item if it was never written."""
         if (text := backup.record(self._record)) is not None:
             yield self._item(backup, "", text)
 
     def look(self, item: Item) -> Found:
-        """Compare with the defaults, too."""
-        found, defaults = super().look(item), self.defaults
-        if found.presence is Presence.DIFFERENT:
+        """Compare the configuration. It counts as missing if the server has only default values."""
+        comparison = super().look(item)
+        defaults = self.defaults
+        if comparison.presence is Presence.DIFFERENT:
             fields = self.read("") or {}
-            if all(same_value(fields.get(name), defaults.get(name)) for name in found.state["set"]):
-                return replace(found, presence=Presence.MISSING, note=self.why_unsupported(item), loss="")
-        return found
+            if all(same_value(fields.get(name), defaults.get(name)) for name in comparison.state["set"]):
+                return replace(
+                    comparison, presence=Presence.MISSING, note=self.why_unsupported(item), loss=""
+                )
+        return comparison
 
     def body(self, item: Item, found: Found) -> dict[str, Any]:
-        """Servers refuse an empty URL in `config/cluster`."""
-        fields, there = super().body(item, found), found.state.get("set", ())
+        """Return the body of the write request, with empty strings only where they reset a field.
+
+        Servers reject an empty URL in `config/cluster`.
+        """
+        fields = super().body(item, found)
+        set_on_server = found.state.get("set", ())
         if _PAUSE in fields:
             fields[_PAUSE] = f"{fields[_PAUSE]}ns"
-        return {name: value for name, value in fields.items() if value != "" or name in there}
+        return {name: value for name, value in fields.items() if value != "" or name in set_on_server}
 
     def differing(self, item: Item, fields: Mapping[str, Any]) -> list[str]:
-        """The record has the pause of a tidy in nanoseconds, and the API returns it as text."""
+        """Return the changed fields. `pause_duration` is stored in nanoseconds, but returned as text."""
         pause = timedelta(microseconds=item.data.get(_PAUSE, 0) // 1000)
-        same = parse_duration(fields.get(_PAUSE) or "0s") == pause
-        return [name for name in super().differing(item, fields) if not (same and name == _PAUSE)]
+        pause_matches = parse_duration(fields.get(_PAUSE) or "0s") == pause
+        return [name for name in super().differing(item, fields) if not (pause_matches and name == _PAUSE)]
 
     def _needs(self, fields: Mapping[str, Any]) -> list[str]:
-        """ACME needs the engine's URL and the roles that it names. So do URLs with templates."""
+        """Return `config/cluster` for ACME and for templated URLs, and the roles that ACME refers to."""
         if self.prefix != _ACME:
             return [_CLUSTER] if fields.get("enable_templating") else []
-        kind, _, role = fields.get("default_directory_policy", "").partition(":")
-        roles = [*fields.get("allowed_roles", ()), *([role] if kind == "role" else [])]
+        policy_type, _, default_role = fields.get("default_directory_policy", "").partition(":")
+        roles = [*fields.get("allowed_roles", ())]
+        if policy_type == "role":
+            roles.append(default_role)
         return [_CLUSTER, *(f"roles/{role}" for role in roles)]
 
 
 class CrlConfig(TemporaryFlag, Config):
     """`config/crl`. Without `auto_rebuild`, a server reads all revocations again after each one."""
 
-    flag, covered, first_stage = "auto_rebuild", "cert/", REVOCATION_STAGE
+    flag = "auto_rebuild"
+    covered = "cert/"
+    first_stage = REVOCATION_STAGE
     without = "the server rebuilds its CRL after each revocation, which is slow for many"
 
     def companions(self, fields: Mapping[str, Any]) -> dict[str, Any]:
-        """Servers refuse the flag unless the grace period is shorter than the CRL's lifetime."""
+        """Return a zero grace period unless the current one is shorter than the CRL's lifetime.
+
+        Otherwise, servers would reject the flag.
+        """
         try:
             fits = parse_duration(str(fields.get(_GRACE))) < parse_duration(str(fields.get("expiry")))
-        except ConfigurationError:  # servers know more spellings
+        except ConfigurationError:  # servers accept more duration formats
             fits = False
         return {} if fits else {_GRACE: "0s"}
 
 
 class Default(Fields):
-    """Which issuer or key is the default one. It is missing while the server has none."""
+    """The setting that selects the default issuer or key. It counts as missing if the server has none."""
 
     blocks = False
 
     def __init__(self, authority: Authority, folder: str, path: str, stage: int) -> None:
         super().__init__(authority.session, authority.engine, path)
-        self._authority, self._of, self.stage = authority, folder, stage
+        self._authority = authority
+        self._of = folder
+        self.stage = stage
 
-    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
-        """No API unsets a default, and an import sets one."""
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
+        """Load the backup's default.
+
+        The absence of a default cannot be restored: an import sets one, and no API unsets it.
+        """
         text = backup.record(self.prefix)
         try:
             fields = {} if text is None else DEFAULT.decode(text)
@@ -198,20 +233,20 @@ class Default(Fields):
             )
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """Only with the one that was the default."""
-        chosen = self._authority.select(backup, prefix, name) if prefix == self._of else {}
-        items = self.load(backup, None) if chosen else ()
-        return (item for item in items if item.data.get("default") in chosen)
+        """Load the setting only if the backup's default is among the selected issuers or keys."""
+        selected = self._authority.select(backup, prefix, name) if prefix == self._of else {}
+        items = self.load(backup, None) if selected else ()
+        return (item for item in items if item.data.get("default") in selected)
 
     def look(self, item: Item) -> Found:
-        """An id that the server lacks is never its default."""
-        found = replace(super().look(self._authority.translate(item, self._of)), guarded=True)
-        if found.presence is Presence.DIFFERENT and "default" not in found.state["set"]:
+        """Compare the default by the server's IDs. An ID that the server does not have never matches."""
+        comparison = replace(super().look(self._authority.translate(item, self._of)), guarded=True)
+        if comparison.presence is Presence.DIFFERENT and "default" not in comparison.state["set"]:
             return Found(Presence.MISSING, guarded=True)
-        return found
+        return comparison
 
     def write(self, item: Item, found: Found) -> str:
-        """It replaces the default that an import of this restore has set."""
+        """Set the default, replacing the one that an import of this restore has set."""
         return super().write(self._authority.translate(item, self._of), found)
 
 
@@ -238,10 +273,18 @@ def _parts(session: Session, engine: str) -> Sequence[Part]:
 
 
 _RESTORED = (
-    *("config/issuer", "config/key", "config/cluster", "config/crl", "config/auto-tidy", "config/acme"),
-    *("role/", "cel/role/", "revoked/", "urls"),
+    "config/issuer",
+    "config/key",
+    "config/cluster",
+    "config/crl",
+    "config/auto-tidy",
+    "config/acme",
+    "role/",
+    "cel/role/",
+    "revoked/",
+    "urls",
 )
-#: What the server derives, and what remains of the time before engines had several issuers.
+#: Records that the server derives, and legacy records from before engines had several issuers.
 _DERIVED_RECORDS = ("crl", "unified-crls/", "delta-wal/", "config/legacyMigration", "config/ca_bundle", "ca")
 
 PKI = Kind(

@@ -1,8 +1,8 @@
-"""What the parts of a PKI engine share: its issuers and keys (https://openbao.org/api-docs/secret/pki/).
+"""The issuers and keys that all parts of a PKI engine share (https://openbao.org/api-docs/secret/pki/).
 
-An import gives each a new id. So an issuer is known by its certificate, and a key by its public half.
-
-Which CA has issued a certificate. Like the servers, this goes by the signature, never by a name alone.
+An import assigns a new ID, so backup and server are matched by fingerprint: the certificate of an issuer, or
+the subject key ID of a key. `Signers` finds the CA that issued a certificate. Like the servers, it checks the
+signature, and never relies on the name alone.
 """
 
 from __future__ import annotations
@@ -25,42 +25,48 @@ from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv import read_data
 from bao_backup.core.secrets.pki import issuer_fields
 
-ISSUER, KEY, DEFAULT_ISSUER = "issuer/", "key/", "config/issuers"
-#: Keys come after usages and revocations: until then, a lost engine signs no certificate, CRL or OCSP answer.
+ISSUER = "issuer/"
+KEY = "key/"
+DEFAULT_ISSUER = "config/issuers"
+#: Keys are written after usages and revocations. Until then, a recreated engine signs no certificate, CRL or
+#: OCSP response.
 KEY_STAGE = Stage.BASIS + 10
 REVOCATION_STAGE = Stage.BASIS + 5
-#: The field that identifies each.
+#: The field that identifies an issuer or a key regardless of its ID.
 _MARKS = {ISSUER: "certificate", KEY: "subject_key_id"}
 
 
 class Index:
-    """The issuers and keys at the server, as the API returns them."""
+    """A thread-safe cache of the issuers and keys on the server, as the API returns them."""
 
     def __init__(self, session: Session, engine: str) -> None:
-        self._session, self._engine = session, engine
+        self._session = session
+        self._engine = engine
         self._read: dict[str, dict[str, dict[str, Any]]] = {}
         self._signers: Signers | None = None
         self._lock = threading.RLock()
 
     def all(self, folder: str) -> dict[str, dict[str, Any]]:
-        """All issuers or keys, by their ids."""
+        """Return all issuers or all keys, depending on `folder`, by ID."""
         with self._lock:
             if folder not in self._read:
                 path = self._engine + folder
-                found = {
-                    each: self._session.read(path + each) for each in self._session.list(f"{path[:-1]}s")
+                responses = {
+                    server_id: self._session.read(path + server_id)
+                    for server_id in self._session.list(f"{path[:-1]}s")
                 }
-                self._read[folder] = {each: fields for each, fields in found.items() if fields}
+                self._read[folder] = {server_id: fields for server_id, fields in responses.items() if fields}
             return self._read[folder]
 
     def forget(self) -> None:
-        """Read them again at the next use."""
+        """Clear the cache, so that the next use reads from the server."""
         with self._lock:
-            self._read, self._signers = {}, None
+            self._read = {}
+            self._signers = None
 
     @contextmanager
     def changing(self) -> Iterator[None]:
-        """Surrounds a write of an issuer or key. They are read anew for it and after it, also if it fails."""
+        """Lock the cache for a write of an issuer or key. Clear it before and after, even on failure."""
         with self._lock:
             self.forget()
             try:
@@ -69,22 +75,28 @@ class Index:
                 self.forget()
 
     def signers(self) -> Signers:
-        """The issuers, to match with certificates."""
+        """Return the server's issuers as `Signers`."""
         with self._lock:
             self._signers = self._signers or Signers(self.all(ISSUER))
             return self._signers
 
     def names(self, folder: str) -> dict[str, str]:
-        """Id -> the name, or the id of one that has none."""
-        return {each: fields.get(f"{folder[:-1]}_name") or each for each, fields in self.all(folder).items()}
+        """Map the ID of each issuer or key to its name, or to the ID itself if it has none."""
+        return {
+            server_id: fields.get(f"{folder[:-1]}_name") or server_id
+            for server_id, fields in self.all(folder).items()
+        }
 
     def find(self, folder: str, mark: str) -> str:
-        """The id of the one with this mark. Empty if there is none."""
-        found = self.all(folder)
-        return next((each for each in found if str(found[each].get(_MARKS[folder])).strip() == mark), "")
+        """Return the ID of the issuer or key with this fingerprint, or "" if there is none."""
+        for server_id, fields in self.all(folder).items():
+            if str(fields.get(_MARKS[folder])).strip() == mark:
+                return server_id
+        return ""
 
 
 def _issuer_fields(text: bytes) -> dict[str, Any] | None:
+    """Decode an issuer's record. Return None if it or its certificate cannot be parsed."""
     fields = issuer_fields(text)
     try:
         return fields if fields and x509.load_pem_x509_certificate(fields["certificate"].encode()) else None
@@ -93,7 +105,7 @@ def _issuer_fields(text: bytes) -> dict[str, Any] | None:
 
 
 def _key_fields(text: bytes) -> dict[str, Any] | None:
-    """A key's record. That of a key in a KMS or HSM has no `pem_bundle`."""
+    """Decode a key's record, or return None. A key in a KMS or HSM has no `pem_bundle`."""
     record = read_data(text) or {}
     fields = {"key_name": record.get("name", "")}
     if record.get("external_key_ref") or record.get("private_key_type") == "ManagedPrivateKey":
@@ -101,25 +113,27 @@ def _key_fields(text: bytes) -> dict[str, Any] | None:
     try:
         # Only the public half is used, and the server checks the key. Testing its primes takes seconds.
         pem = str(record.get("private_key")).encode()
-        public = load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True).public_key()
+        public_key = load_pem_private_key(pem, None, unsafe_skip_rsa_key_validation=True).public_key()
     except (ValueError, TypeError, UnsupportedAlgorithm):
         return None
-    mark = x509.SubjectKeyIdentifier.from_public_key(public).digest.hex(":")  # type: ignore[arg-type]
-    return fields | {"subject_key_id": mark, "pem_bundle": record["private_key"]}
+    subject_key_id = x509.SubjectKeyIdentifier.from_public_key(public_key).digest.hex(":")  # type: ignore[arg-type]
+    return fields | {"subject_key_id": subject_key_id, "pem_bundle": record["private_key"]}
 
 
 class Authority:
-    """What the parts of one engine share.
+    """The issuers and keys of one engine, in the backup and on the server.
 
     Attributes:
         live: the server's issuers and keys.
-        matched: the server's ids of those that the backup has, too.
+        matched_ids: the server's IDs of the issuers and keys that are also in the backup.
     """
 
     def __init__(self, session: Session, engine: str) -> None:
-        self.session, self.engine, self.live = session, engine, Index(session, engine)
+        self.session = session
+        self.engine = engine
+        self.live = Index(session, engine)
         self.matched: set[str] = set()
-        #: The warning for a plan that brings back an issuer, a key, a revocation or a CRL.
+        #: The warning for a plan that restores an issuer, a key, a revocation or a CRL.
         self.valid_again = (
             f"certificates and issuers of {engine} that were revoked after the backup are valid again, "
             "unless the engine still has those revocations. Find them in the audit log or the last CRL, and "
@@ -130,62 +144,80 @@ class Authority:
         self._signers: Signers | None = None
 
     def _decoded(self, backup: StoredEngine, folder: str) -> dict[str, dict[str, Any]]:
+        """Decode and cache the backup's issuers or keys by ID. Unreadable ones are kept separately."""
         if folder not in self._records:
             decode = _issuer_fields if folder == ISSUER else _key_fields
-            decoded, unknown = {}, []
-            for record, text in backup.records(f"config/{folder}"):
+            decoded = {}
+            unreadable = []
+            for stored_id, text in backup.records(f"config/{folder}"):
                 try:
-                    fields, error = decode(text), None
+                    fields = decode(text)
+                    error = None
                 except UnknownFieldsError as raised:
-                    fields, error = None, raised
+                    fields = None
+                    error = raised
                 if fields:
-                    decoded[record] = fields
+                    decoded[stored_id] = fields
                 else:
-                    key = (read_data(text) or {}).get("key_id")
-                    unknown.append(replace(unknown_form(record, error), settings={"key_id": key}))
-            self._records[folder], self._unknown[folder] = decoded, unknown
+                    key_id = (read_data(text) or {}).get("key_id")
+                    unreadable.append(replace(unknown_form(stored_id, error), settings={"key_id": key_id}))
+            self._records[folder] = decoded
+            self._unknown[folder] = unreadable
         return self._records[folder]
 
     def signers(self, backup: StoredEngine) -> Signers:
-        """The backup's issuers, to match with certificates."""
+        """Return the backup's issuers as `Signers`."""
         self._signers = self._signers or Signers(self.select(backup, ISSUER))
         return self._signers
 
     def path(self, backup: StoredEngine, folder: str, stored_id: str) -> str:
-        """The path that a plan has for one of the backup's issuers or keys."""
+        """Return the path in the plan of one of the backup's issuers or keys."""
         fields = self._decoded(backup, folder).get(stored_id, {})
         return self.engine + folder + (fields.get(f"{folder[:-1]}_name") or stored_id)
 
     def select(self, backup: StoredEngine, folder: str, name: str | None = None) -> dict[str, dict[str, Any]]:
-        """The backup's issuer or key of this name or id, or all for None, by their ids."""
-        found, field = self._decoded(backup, folder).items(), f"{folder[:-1]}_name"
-        return {each: fields for each, fields in found if name in (None, each, fields[field])}
+        """Return the backup's issuers or keys with this name or ID, or all for None, by ID."""
+        records = self._decoded(backup, folder).items()
+        name_field = f"{folder[:-1]}_name"
+        return {
+            stored_id: fields
+            for stored_id, fields in records
+            if name in (None, stored_id, fields[name_field])
+        }
 
     def unknown(self, backup: StoredEngine, folder: str, name: str | None) -> list[Item]:
-        """The issuers or keys of an unknown form. Each may be the one of this name, unless another is."""
-        found = self.select(backup, folder, name)
-        return [] if name is not None and found else self._unknown[folder]
+        """Return the unreadable issuers or keys that might be `name`: none if a readable one matches."""
+        matches = self.select(backup, folder, name)
+        return [] if name is not None and matches else self._unknown[folder]
 
     def references(self, backup: StoredEngine, folder: str, values: Iterable[Any]) -> dict[str, str]:
-        """The marks of those of the backup's ids that are among these values, or in their lists."""
-        texts = [each for value in values for each in (value if isinstance(value, list) else [value])]
-        found = self.select(backup, folder).items()
-        return {each: fields[_MARKS[folder]] for each, fields in found if each in texts}
+        """Return ID -> fingerprint for the backup's IDs that occur in `values`, or in lists among them."""
+        flattened: list[Any] = []
+        for value in values:
+            flattened += value if isinstance(value, list) else [value]
+        records = self.select(backup, folder).items()
+        return {stored_id: fields[_MARKS[folder]] for stored_id, fields in records if stored_id in flattened}
 
     def translate(self, item: Item, folder: str = ISSUER) -> Item:
-        """The item with the server's ids in place of its `references`, as far as the server has them."""
-        ids = {each: self.live.find(folder, mark) for each, mark in item.settings["references"].items()}
+        """Return the item with its referenced IDs replaced by the server's, where the server has them."""
+        server_ids = {
+            stored_id: self.live.find(folder, fingerprint)
+            for stored_id, fingerprint in item.settings["references"].items()
+        }
 
-        def new(value: Any) -> Any:
+        def replace_ids(value: Any) -> Any:
             if isinstance(value, list):
-                return [new(each) for each in value]
-            return (ids.get(value) or value) if isinstance(value, str) else value
+                return [replace_ids(element) for element in value]
+            return (server_ids.get(value) or value) if isinstance(value, str) else value
 
-        return replace(item, data={name: new(value) for name, value in item.data.items()})
+        return replace(item, data={name: replace_ids(value) for name, value in item.data.items()})
 
 
 class Signers:
-    """The issuers of one engine, from their API fields by id. Raises ValueError for a bad certificate."""
+    """Matches certificates with the issuers of one engine.
+
+    It is built from the issuers' API fields by ID, and raises ValueError for an invalid certificate.
+    """
 
     def __init__(self, issuers: Mapping[str, Mapping[str, Any]]) -> None:
         self.certificates = {
@@ -199,36 +231,44 @@ class Signers:
         self._equivalents: dict[str, list[str]] = {}
 
     def find(self, certificate: x509.Certificate) -> str:
-        """The id of the issuer that has exactly this certificate. Empty if there is none."""
-        return next((issuer for issuer, own in self.certificates.items() if own == certificate), "")
+        """Return the ID of the issuer with exactly this certificate, or "" if there is none."""
+        return next((issuer for issuer, ca_cert in self.certificates.items() if ca_cert == certificate), "")
 
     def of(self, certificate: x509.Certificate) -> list[str]:
-        """The other issuers that verify it. Those that may sign CRLs and OCSP responses come first."""
+        """Return the IDs of the issuers that verify a certificate, excluding the certificate itself.
+
+        Those that may sign CRLs and OCSP responses come first.
+        """
         signers = (
             issuer
-            for issuer, own in self.certificates.items()
-            if own != certificate and _has_signed(own, certificate)
+            for issuer, ca_cert in self.certificates.items()
+            if ca_cert != certificate and _has_signed(ca_cert, certificate)
         )
         return sorted(signers, key=self._ranks.__getitem__, reverse=True)
 
     def equivalents(self, issuer: str) -> list[str]:
-        """It and its reissued or cross-signed forms, ordered as by `of`. They share one CRL."""
+        """Return the IDs of an issuer and its reissued or cross-signed versions, which share one CRL.
+
+        They are ordered as in `issuers_of`.
+        """
         if issuer not in self._equivalents:
-            own = self.certificates[issuer]
-            found = (
+            ca_cert = self.certificates[issuer]
+            matches = (
                 other
                 for other, certificate in self.certificates.items()
-                if other == issuer or (certificate.subject == own.subject and _same_key(certificate, own))
+                if other == issuer
+                or (certificate.subject == ca_cert.subject and _same_key(certificate, ca_cert))
             )
-            self._equivalents[issuer] = sorted(found, key=self._ranks.__getitem__, reverse=True)
+            self._equivalents[issuer] = sorted(matches, key=self._ranks.__getitem__, reverse=True)
         return self._equivalents[issuer]
 
     def is_superseded(self, issuer: str) -> bool:
-        """Whether an equivalent issuer may sign CRLs or OCSP responses, and this one may not."""
+        """Return whether an equivalent issuer may sign CRLs or OCSP responses, and this one may not."""
         return self._ranks[issuer] < self._ranks[self.equivalents(issuer)[0]]
 
 
 def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool:
+    """Return whether `issuer` signed `certificate`. For unsupported algorithms, compare key IDs."""
     if certificate.issuer != issuer.subject:
         return False
     try:
@@ -242,6 +282,7 @@ def _has_signed(issuer: x509.Certificate, certificate: x509.Certificate) -> bool
 
 
 def _same_key(one: x509.Certificate, other: x509.Certificate) -> bool:
+    """Return whether two certificates have the same public key, falling back to their key IDs."""
     try:
         return one.public_key() == other.public_key()
     except (UnsupportedAlgorithm, ValueError):

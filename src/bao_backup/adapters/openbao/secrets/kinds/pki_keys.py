@@ -22,7 +22,7 @@ from bao_backup.core.secrets.plan import Found, Presence, Right
 
 
 class Keys(Part):
-    """Private keys, from their records. The server joins each to its issuers."""
+    """Private keys, read from their records. The server links each key to its issuers."""
 
     blocks = False
     reasons = (
@@ -32,76 +32,91 @@ class Keys(Part):
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:
         super().__init__(authority.session, authority.engine, KEY)
-        self._authority, self._live, self._revocations = authority, authority.live, revocations
+        self._authority = authority
+        self._live = authority.live
+        self._revocations = revocations
 
     def names(self) -> Iterator[str]:
-        """Those that the backup lacks."""
-        return (name for each, name in self._live.names(KEY).items() if each not in self._authority.matched)
+        """Return the names of the server's keys that are not in the backup."""
+        return (
+            name
+            for server_id, name in self._live.names(KEY).items()
+            if server_id not in self._authority.matched
+        )
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """The default one comes first: an engine takes its first key for that."""
+        """Load the keys.
+
+        The default key is written first, since an engine makes its first key the default.
+        """
         yield from (replace(item, stage=KEY_STAGE) for item in self._authority.unknown(backup, KEY, name))
         default = (read_data(backup.record("config/keys") or b"") or {}).get("default")
-        for each, fields in self._authority.select(backup, KEY, name).items():
-            own, settings = fields["key_name"] or each, {"id": each, "mark": fields["subject_key_id"]}
+        for stored_id, fields in self._authority.select(backup, KEY, name).items():
+            item_name = fields["key_name"] or stored_id
+            settings = {"id": stored_id, "mark": fields["subject_key_id"]}
             if "pem_bundle" in fields:
                 data = {"pem_bundle": fields["pem_bundle"]}
-                item = Item(own, data, settings, stage=KEY_STAGE + (each != default))
-                yield replace(item, needs=self._needs(backup, each), plan_warning=self._authority.valid_again)
+                stage = KEY_STAGE if stored_id == default else KEY_STAGE + 1
+                item = Item(item_name, data, settings, stage=stage)
+                yield replace(
+                    item, needs=self._needs(backup, stored_id), plan_warning=self._authority.valid_again
+                )
             else:
-                yield Item(own, absent="this key is in a KMS or HSM: reconnect it", left_out=True)
+                yield Item(item_name, absent="this key is in a KMS or HSM: reconnect it", left_out=True)
 
     def _needs(self, backup: StoredEngine, key: str) -> tuple[str, ...]:
-        """What must be there before the key signs: its issuers' usages and revocations, and their URLs.
+        """Return the paths to restore before a key can sign: its issuers, their revocations and the URLs.
 
-        So must the default issuer, or the import would make one of this key's issuers the default.
+        The default issuer is included, or else the import would make one of this key's issuers the default.
         """
         authority = self._authority
         issuers = {
             issuer for issuer, fields in authority.select(backup, ISSUER).items() if fields["key_id"] == key
         }
-        unknown = (
+        unreadable = (
             item.name for item in authority.unknown(backup, ISSUER, None) if item.settings["key_id"] == key
         )
         return (
-            *(authority.path(backup, ISSUER, issuer) for issuer in (*sorted(issuers), *unknown)),
+            *(authority.path(backup, ISSUER, issuer) for issuer in (*sorted(issuers), *unreadable)),
             self._engine + "config/urls",
             self._engine + DEFAULT_ISSUER,
             *(
                 self._revocations.path(serial)
-                for serial, listing in self._revocations.summary(backup).items()
-                if issuers.intersection(listing.signers)
+                for serial, revocation in self._revocations.summary(backup).items()
+                if issuers.intersection(revocation.signers)
             ),
         )
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """The keys of issuers."""
+        """Load the keys of the selected issuers."""
         issuers = self._authority.select(backup, ISSUER, name) if prefix == ISSUER else {}
         for key in sorted({fields["key_id"] for fields in issuers.values()} - {""}):
-            # An issuer that is named alone may have another name at the server, by --into.
+            # An issuer that is selected by name may get another name on the server, through --into.
             for item in self.load(backup, key):
                 yield replace(item, needs=(*item.needs, self._engine + ISSUER)) if name else item
 
     def look(self, item: Item) -> Found:
-        """By its public half."""
+        """Look the key up on the server by its public key."""
         names = self._live.names(KEY)
-        if found := self._live.find(KEY, item.settings["mark"]):
-            self._authority.matched.add(found)
-            renamed = names[found] not in (item.name, found)
-            return Found(Presence.SAME, note=f"named {names[found]} on the server" if renamed else "")
-        taken = item.name in names.values()
-        warning = "another key already has this name, so it is restored without a name" if taken else ""
-        named = not taken and item.name != item.settings["id"]
-        return Found(Presence.MISSING, {"named": named}, warning=warning, guarded=True)
+        if server_id := self._live.find(KEY, item.settings["mark"]):
+            self._authority.matched.add(server_id)
+            renamed = names[server_id] not in (item.name, server_id)
+            return Found(Presence.SAME, note=f"named {names[server_id]} on the server" if renamed else "")
+        name_in_use = item.name in names.values()
+        warning = "another key already has this name, so it is restored without a name" if name_in_use else ""
+        keeps_name = not name_in_use and item.name != item.settings["id"]
+        return Found(Presence.MISSING, {"named": keeps_name}, warning=warning, guarded=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """A new key's id is not known yet, so the backup's stands for it."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return the capabilities to import and read a key. The backup's ID stands in for the new one."""
         return [Right(f"{self._engine}keys/import", "update"), Right(self.path(item.settings["id"]), "read")]
 
     def write(self, item: Item, found: Found) -> str:
-        """An import replaces nothing. The server's answer is not quoted."""
+        """Import the key, which never replaces another. The server's response is never quoted."""
         with self._live.changing():
             name = {"key_name": item.name} if found.state["named"] else {}
-            refusal = self._session.post(f"{self._engine}keys/import", item.data | name, reasons=self.reasons)
+            rejection = self._session.post(
+                f"{self._engine}keys/import", item.data | name, reasons=self.reasons
+            )
             stored = self._live.find(KEY, item.settings["mark"])
-            return refusal or ("" if stored else "the server did not store it")
+            return rejection or ("" if stored else "the server did not store it")

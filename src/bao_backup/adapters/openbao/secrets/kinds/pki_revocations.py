@@ -1,4 +1,4 @@
-"""The revoked certificates of a PKI engine, and its CRLs. No API takes the time of a revocation."""
+"""The revoked certificates of a PKI engine, and its CRLs. No API can restore the time of a revocation."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class _Record(msgspec.Struct):
 
 
 class Listing(NamedTuple):
-    """Where the backup has a revocation."""
+    """Which issuers in the backup a revocation belongs to, and until when it matters."""
 
     #: The ids of the equivalent issuers that verify the certificate.
     signers: list[str]
@@ -68,13 +68,13 @@ class Listing(NamedTuple):
 
 
 def serial_of(certificate: x509.Certificate) -> str:
-    """Its serial number, as the API spells it."""
+    """Format a certificate's serial number as the API does."""
     serial = abs(certificate.serial_number)
     return serial.to_bytes((serial.bit_length() + 7) // 8).hex(":")
 
 
 class Revocations(Part):
-    """Revoked certificates. A write only adds to what is refused."""
+    """Revoked certificates. A write only ever adds a revocation."""
 
     stage: int = REVOCATION_STAGE
     verifies_writes = True
@@ -97,25 +97,29 @@ class Revocations(Part):
         self._summary: dict[str, Listing] | None = None
 
     def names(self) -> Iterator[str]:
-        """None: what the server has revoked stays so, and needs no line in a plan."""
+        """Return no names: the server's own revocations stay, and need no row in the plan."""
         return iter(())
 
     def summary(self, backup: StoredEngine) -> Mapping[str, Listing]:
-        """By serial number, the revocations of unexpired certificates whose issuer the backup has."""
+        """Return the revocations of unexpired certificates whose issuer is in the backup, by serial."""
         if self._summary is None:
             now = datetime.now(UTC)
-            self._summary = {
-                serial_of(certificate): listing
-                for _, certificate, recorded in self._stored(backup)
-                if certificate
-                and (listing := self._listing(backup, certificate, recorded)).signers
-                and listing.expires > now
-            }
+            summary = {}
+            for _, certificate, recorded_issuer in self._stored(backup):
+                if certificate is None:
+                    continue
+                revocation = self._listing(backup, certificate, recorded_issuer)
+                if revocation.signers and revocation.expires > now:
+                    summary[serial_of(certificate)] = revocation
+            self._summary = summary
         return self._summary
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """By serial number. An unreadable record may belong to any issuer, so it holds back all keys."""
-        wanted = name and name.lower().replace("-", ":")
+        """Load the revocations, named by serial number.
+
+        An unreadable record may belong to any issuer, so it holds back all keys.
+        """
+        wanted = None if name is None else name.lower().replace("-", ":")
         for record, certificate, _ in self._stored(backup):
             if certificate is None:
                 if wanted in (None, record.replace("-", ":")):
@@ -124,37 +128,39 @@ class Revocations(Part):
                 yield item
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """Those that may be on the CRL of a restored issuer, or of one that a restored key lets sign."""
+        """Load the revocations that may be on the CRL of a selected issuer, or of a selected key's issuer."""
         issuers = _sharing_keys(self._authority, backup, prefix, name)
         items = self.load(backup, None) if issuers else ()
         return (item for item in items if item.unreadable or issuers.intersection(item.settings["signers"]))
 
     def look(self, item: Item) -> Found:
-        """Whether the server has it as revoked. One that has expired since the plan needs nothing."""
+        """Check whether the certificate is revoked on the server, or has expired since the plan."""
         issuer = self._authority.live.all(ISSUER).get(self._as_issuer(item))
         if (issuer or {}).get("revoked") or self._is_settled(item.data["certificate"]):
             return Found(Presence.SAME)
         return Found(Presence.MISSING, note="restores the revocation", guarded=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """One right for all but issuers."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` on the revoke path: the issuer's own if it is an issuer, else the engine's."""
         return [Right(self._issuer_path(item) or f"{self._engine}revoke", "update")]
 
     def write(self, item: Item, found: Found) -> str:
-        """A second revocation changes nothing."""
+        """Revoke the certificate. Revoking it twice is harmless."""
         if self._as_issuer(item) and self.look(item).presence is Presence.SAME:
-            return ""  # the restore of that issuer has done it
+            return ""  # restoring that issuer has already revoked it
         if path := self._issuer_path(item):
             with self._authority.live.changing():
-                refusal = self._session.post(path, {}, secrets=())
-            return refusal or ("the server did not store it" if self.look(item) == found else "")
+                rejection = self._session.post(path, {}, secrets=())
+            return rejection or ("the server did not store it" if self.look(item) == found else "")
         return self.revoke(item.data["certificate"])
 
     def revoke(self, certificate: str) -> str:
-        """Revoke a certificate in PEM, and read that back. Returns why it was refused, or ""."""
+        """Revoke a PEM certificate, and verify the revocation. Return why it failed, or ""."""
         body = {"certificate": certificate}
-        refusal = self._session.post(f"{self._engine}revoke", body, secrets=(), reasons=self.reasons)
-        return refusal or ("" if self._is_settled(certificate) else "the server did not store the revocation")
+        rejection = self._session.post(f"{self._engine}revoke", body, secrets=(), reasons=self.reasons)
+        return rejection or (
+            "" if self._is_settled(certificate) else "the server did not store the revocation"
+        )
 
     def _is_settled(self, pem: str) -> bool:
         certificate = x509.load_pem_x509_certificate(pem.encode())
@@ -164,8 +170,9 @@ class Revocations(Part):
         return bool(fields.get("revocation_time")) and str(fields.get("certificate")).split() == pem.split()
 
     def _stored(self, backup: StoredEngine) -> Iterator[tuple[str, x509.Certificate | None, str]]:
-        """Each revocation: its record's name, its certificate if that is readable, and its issuer's id."""
-        issuers, signers = self._authority.select(backup, ISSUER), self._authority.signers(backup)
+        """Yield (record name, certificate or None if unreadable, issuer ID) for each revocation."""
+        issuers = self._authority.select(backup, ISSUER)
+        signers = self._authority.signers(backup)
         # A revoked issuer is on its parent's CRL, with or without a record.
         revoked = {issuer for issuer, fields in issuers.items() if fields["revoked"]}
         for issuer in sorted(revoked):
@@ -181,40 +188,65 @@ class Revocations(Part):
                 yield name, certificate, record.issuer_id
 
     def _listing(self, backup: StoredEngine, certificate: x509.Certificate, recorded: str) -> Listing:
-        """The server has verified the `recorded` issuer. That id is stale if the issuer was deleted."""
-        issuers, signers = self._authority.select(backup, ISSUER), self._authority.signers(backup)
-        found = signers.equivalents(recorded) if recorded in issuers else signers.of(certificate)
-        filed = [recorded] if recorded in issuers else found
-        on_crl = bool(filed) and all("crl-signing" in issuers[issuer]["usage"] for issuer in filed)
-        if own := issuers.get(signers.find(certificate)):
+        """Work out which issuers a revoked certificate belongs to, and whether their CRL must list it.
+
+        The server has already verified `recorded_issuer`, but that ID is stale if the issuer was deleted.
+        """
+        issuers = self._authority.select(backup, ISSUER)
+        signers = self._authority.signers(backup)
+        signer_ids = signers.equivalents(recorded) if recorded in issuers else signers.of(certificate)
+        filed_under = [recorded] if recorded in issuers else signer_ids
+        on_crl = bool(filed_under) and all(
+            "crl-signing" in issuers[issuer]["usage"] for issuer in filed_under
+        )
+        if issuer_fields := issuers.get(signers.find(certificate)):
             # Servers list an issuer by its own flag, and only if they have its key.
-            on_crl = on_crl and own["revoked"] and bool(own["key_id"])
-        return Listing(found, on_crl, certificate.not_valid_after_utc)
+            on_crl = on_crl and issuer_fields["revoked"] and bool(issuer_fields["key_id"])
+        return Listing(signer_ids, on_crl, certificate.not_valid_after_utc)
 
     def _item(self, backup: StoredEngine, certificate: x509.Certificate) -> Item | None:
-        """None for a revoked issuer that is on no CRL of this engine."""
-        authority, serial = self._authority, serial_of(certificate)
-        listing = self.summary(backup).get(serial)
-        own = authority.select(backup, ISSUER).get(authority.signers(backup).find(certificate), {})
+        """Return the item for a revocation, or None for a revoked issuer that is on no CRL of this engine."""
+        authority = self._authority
+        serial = serial_of(certificate)
+        revocation = self.summary(backup).get(serial)
+        issuer_fields = authority.select(backup, ISSUER).get(authority.signers(backup).find(certificate), {})
         data = {"certificate": certificate.public_bytes(Encoding.PEM).decode()}
-        settings = {"signers": listing.signers if listing else [], "issuer": own.get("revoked", False)}
+        settings = {
+            "signers": revocation.signers if revocation else [],
+            "issuer": issuer_fields.get("revoked", False),
+        }
         item = Item(serial, data, settings, blocks=False, plan_warning=authority.valid_again)
-        if own.get("revoked") and not listing:
+        if issuer_fields.get("revoked") and not revocation:
             return None
         if certificate.not_valid_after_utc <= datetime.now(UTC):
             return replace(item, absent="the revoked certificate has expired")
-        if not own.get("revoked") and self._as_issuer(item) and self.look(item).presence is Presence.MISSING:
+        if (
+            not issuer_fields.get("revoked")
+            and self._as_issuer(item)
+            and self.look(item).presence is Presence.MISSING
+        ):
             why = f"this issuer is revoked only as a certificate: write to {ISSUER}NAME/revoke"
             return replace(item, absent=why, left_out=True)
-        live = authority.live.signers()
-        if listing:
-            present = any(live.find(authority.signers(backup).certificates[each]) for each in listing.signers)
-            return (
-                item
-                if present
-                else replace(item, needs=(authority.path(backup, ISSUER, listing.signers[0]),))
+        return self._require_issuer(backup, item, certificate, revocation)
+
+    def _require_issuer(
+        self, backup: StoredEngine, item: Item, certificate: x509.Certificate, revocation: Listing | None
+    ) -> Item:
+        """Make a revocation depend on its issuer, unless the server has that.
+
+        If the backup does not have the issuer either, mark the item as absent.
+        """
+        authority = self._authority
+        live_signers = authority.live.signers()
+        if revocation:
+            has_live_signer = any(
+                live_signers.find(authority.signers(backup).certificates[signer])
+                for signer in revocation.signers
             )
-        if live.of(certificate):
+            if has_live_signer:
+                return item
+            return replace(item, needs=(authority.path(backup, ISSUER, revocation.signers[0]),))
+        if live_signers.of(certificate):
             return item
         why = (
             "the certificate is revoked, but its issuer was deleted, and a server needs the issuer to accept "
@@ -223,24 +255,31 @@ class Revocations(Part):
         return replace(item, absent=why)
 
     def _as_issuer(self, item: Item) -> str:
+        """Return the ID of the server's issuer that has the item's certificate, or ""."""
         return self._authority.live.find(ISSUER, item.data["certificate"].strip())
 
     def _issuer_path(self, item: Item) -> str:
-        """The path that revokes it as an issuer, if both the backup and the server have it as one."""
+        """Return the path that revokes the item as an issuer, or "" unless it is one on both sides."""
         issuer = self._as_issuer(item) if item.settings["issuer"] else ""
-        return issuer and f"{self._engine}{ISSUER}{issuer}/revoke"
+        return f"{self._engine}{ISSUER}{issuer}/revoke" if issuer else ""
 
 
 def _sharing_keys(authority: Authority, backup: StoredEngine, prefix: str, name: str | None) -> set[str]:
-    """The ids of the selected issuers, and of all that have one of their keys, or a selected key."""
-    chosen = authority.select(backup, prefix, name) if prefix in (ISSUER, KEY) else {}
-    keys = ({*chosen} if prefix == KEY else {fields["key_id"] for fields in chosen.values()}) - {""}
-    issuers = authority.select(backup, ISSUER) if chosen else {}
-    return {each for each, fields in issuers.items() if each in chosen or fields["key_id"] in keys}
+    """Return the IDs of the selected issuers, and of all that use one of their keys or a selected key."""
+    selected = authority.select(backup, prefix, name) if prefix in (ISSUER, KEY) else {}
+    if not selected:
+        return set()
+    key_ids = {*selected} if prefix == KEY else {fields["key_id"] for fields in selected.values()}
+    key_ids.discard("")
+    return {
+        issuer_id
+        for issuer_id, fields in authority.select(backup, ISSUER).items()
+        if issuer_id in selected or fields["key_id"] in key_ids
+    }
 
 
 class Crls(Part):
-    """The signed lists. Servers do not rebuild them after the import of a key, nor with `auto_rebuild`."""
+    """Rebuilds the CRLs. Servers do not do so after a key import, nor while `auto_rebuild` is on."""
 
     stage: int = KEY_STAGE + 5
     blocks = False
@@ -249,86 +288,91 @@ class Crls(Part):
 
     def __init__(self, authority: Authority, revocations: Revocations) -> None:
         super().__init__(authority.session, authority.engine, "crl")
-        self._authority, self._revocations = authority, revocations
+        self._authority = authority
+        self._revocations = revocations
         self._rebuilt = False
 
-    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - it has no names
-        """For all issuers."""
+    def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:  # noqa: ARG002 - a single path
+        """Load the item for the CRLs of all issuers."""
         return self.load_beside(backup, ISSUER, None)
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterator[Item]:
-        """One item: the certificate of each issuer that signs a CRL -> the serial numbers on it."""
+        """Yield one item that maps the certificate of each CRL-signing issuer to its revoked serials."""
         if prefix not in (ISSUER, KEY, _CERT):
             return
-        issuers, listings = self._authority.select(backup, ISSUER), self._revocations.summary(backup)
-        chosen = _sharing_keys(self._authority, backup, prefix, name)
+        issuers = self._authority.select(backup, ISSUER)
+        revocations = self._revocations.summary(backup)
+        selected = _sharing_keys(self._authority, backup, prefix, name)
         if prefix == _CERT:
-            wanted = name and name.lower().replace("-", ":")
-            listings = {serial: listing for serial, listing in listings.items() if wanted in (None, serial)}
-            chosen = {issuer for listing in listings.values() for issuer in listing.signers}
-        lists = {
-            issuers[issuer]["certificate"]: {
-                serial: int(listing.expires.timestamp())
-                for serial, listing in listings.items()
-                if listing.on_crl and issuer in listing.signers
-            }
-            for issuer in sorted(chosen)
-            if issuers[issuer]["key_id"] and "crl-signing" in issuers[issuer]["usage"]
-        }
-        if lists:
-            yield Item("", lists, note=_INCOMPLETE, plan_warning=self._authority.valid_again)
+            wanted = None if name is None else name.lower().replace("-", ":")
+            revocations = {serial: info for serial, info in revocations.items() if wanted in (None, serial)}
+            selected = {issuer for info in revocations.values() for issuer in info.signers}
+        crls = {}
+        for issuer in sorted(selected):
+            fields = issuers[issuer]
+            if fields["key_id"] and "crl-signing" in fields["usage"]:
+                crls[fields["certificate"]] = {
+                    serial: int(info.expires.timestamp())
+                    for serial, info in revocations.items()
+                    if info.on_crl and issuer in info.signers
+                }
+        if crls:
+            yield Item("", crls, note=_INCOMPLETE, plan_warning=self._authority.valid_again)
 
     def look(self, item: Item) -> Found:
-        """Missing until each issuer's CRL has its serial numbers."""
+        """Check the CRLs. They count as missing until each one lists all of its serial numbers."""
         if (self._session.read(f"{self._engine}config/crl") or {}).get("disable"):
             return Found(Presence.SAME, note="disabled by the server's config/crl")
-        gap = next(filter(None, (self._find_gap(*pair) for pair in item.data.items())), "")
-        if not gap:
-            return Found(Presence.SAME)
-        return Found(Presence.MISSING, note=gap if self._rebuilt else "", guarded=True)
+        for certificate, serials in item.data.items():
+            if problem := self._find_gap(certificate, serials):
+                return Found(Presence.MISSING, note=problem if self._rebuilt else "", guarded=True)
+        return Found(Presence.SAME)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """A read rebuilds them."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `read` on `crl/rotate`, since a GET request rebuilds the CRLs."""
         return [Right(self.path("/rotate"), "read")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """Rebuild all, and read them back."""
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+        """Rebuild all CRLs, and read them back."""
         path = self.path("/rotate")
         doing = f"read {path} at {self._session.address}"
-        if refusal := self._session.judge(doing, path, self._session.call(doing, "GET", path), self.reasons):
-            return refusal
+        if rejection := self._session.judge(
+            doing, path, self._session.call(doing, "GET", path), self.reasons
+        ):
+            return rejection
         self._rebuilt = True
         rebuilt = self.look(item)
         return rebuilt.note if rebuilt.presence is Presence.MISSING else ""
 
     def _find_gap(self, certificate: str, serials: Mapping[str, int]) -> str:
-        """What an issuer's CRL lacks, or "". `serials` has the time at which each certificate expires."""
+        """Describe what is missing from an issuer's CRL, or return "". `serials` maps to expiry times."""
         live = self._authority.live
         issuer = live.find(ISSUER, certificate)
         fields = live.all(ISSUER).get(issuer, {})
         if not fields.get("key_id"):
-            # After the rebuild, the item of that issuer or key has said why it is not there.
+            # After the rebuild, the item of that issuer or key has already reported why it is missing.
             return "" if self._rebuilt else "its issuer or key is missing"
         if "crl-signing" not in fields["usage"]:
             return ""
-        # It needs no right. Until an issuer has its first CRL, servers answer 500.
+        # This path needs no capability. Until an issuer has its first CRL, servers respond with 500.
         path = f"{self._engine}{ISSUER}{issuer}/crl"
-        reply = self._session.call(f"read {path} at {self._session.address}", "GET", path)
-        text = data.get("crl") if isinstance(data := reply.decode().get("data"), dict) else None
+        response = self._session.call(f"read {path} at {self._session.address}", "GET", path)
+        data = response.decode().get("data")
+        text = data.get("crl") if isinstance(data, dict) else None
         try:
-            listed = {each.serial_number for each in x509.load_pem_x509_crl(str(text).encode())}
+            listed = {entry.serial_number for entry in x509.load_pem_x509_crl(str(text).encode())}
         except ValueError:
             return f"{path} has no CRL"
         horizon = (datetime.now(UTC) + _EXPIRY_MARGIN).timestamp()
-        lacking = [
+        missing = [
             serial
             for serial, expires in serials.items()
             if expires > horizon and int(serial.replace(":", ""), 16) not in listed
         ]
-        if not lacking:
+        if not missing:
             return ""
         return (
-            f"{path} is missing {count_in_words(len(lacking), 'revocation')}, such as {lacking[0]}; unless "
+            f"{path} is missing {count_in_words(len(missing), 'revocation')}, such as {missing[0]}; unless "
             "they were refused, allow crl-signing for every issuer with this key and subject, then rerun the "
             "command"
         )

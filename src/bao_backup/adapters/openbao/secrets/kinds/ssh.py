@@ -1,6 +1,6 @@
 """SSH CAs and their roles (https://openbao.org/api-docs/secret/ssh/).
 
-Vault has one CA. OpenBao has several issuers, which get new ids: here an issuer is known by its public key.
+Vault has one CA. OpenBao has several issuers, which get new IDs on import, so they are matched by public key.
 """
 
 from __future__ import annotations
@@ -19,8 +19,14 @@ from bao_backup.core.secrets.item import Item, Stage
 from bao_backup.core.secrets.kv import read_data
 from bao_backup.core.secrets.plan import CONFLICT, Found, Presence, Right
 
-_ISSUERS, _PUBLIC, _PRIVATE, _REF = "config/issuer/", "public_key", "private_key", "issuer_ref"
-_CA, _ISSUER, _ROLES, _DEFAULT_ISSUER = "config/ca", "issuer/", "roles/", "config/issuers"
+_ISSUERS = "config/issuer/"
+_PUBLIC = "public_key"
+_PRIVATE = "private_key"
+_REF = "issuer_ref"
+_CA = "config/ca"
+_ISSUER = "issuer/"
+_ROLES = "roles/"
+_DEFAULT_ISSUER = "config/issuers"
 _DEFAULT = "default"
 _KEY_REASONS = (
     Reason("could not parse", "the server does not support its key type"),
@@ -29,28 +35,28 @@ _KEY_REASONS = (
 
 
 def _key(text: Any) -> list[str]:
-    """A public key without its comment."""
+    """Return the type and the data of a public key, without its comment."""
     return str(text).split()[:2]
 
 
 def _stored_issuers(backup: StoredEngine) -> dict[str, Item]:
-    """OpenBao's issuers by their ids. An item has the issuer's name, or else its id."""
-    default, found = (read_data(backup.record(_DEFAULT_ISSUER) or b"") or {}).get(_DEFAULT), {}
+    """Load OpenBao's issuers from the backup, by ID. Each item has the issuer's name, or else its ID."""
+    default_id = (read_data(backup.record(_DEFAULT_ISSUER) or b"") or {}).get(_DEFAULT)
+    issuers = {}
     for identifier, text in backup.records(_ISSUERS):
         fields = read_data(text) or {}
         name = fields.get("name") or ""
-        keys = {each: fields.get(each) for each in (_PUBLIC, _PRIVATE)}
+        keys = {field: fields.get(field) for field in (_PUBLIC, _PRIVATE)}
         item = Item(name or identifier, keys) if all(keys.values()) else unknown_form(name or identifier)
         try:
             check_known(fields, ("id", "name", *keys), {"version": 1})
         except UnknownFieldsError as error:
             item = unknown_form(item.name, error)
         # A server makes its first issuer the default.
-        stage = Stage.BASIS - (identifier == default)
-        found[identifier] = replace(
-            item, settings={"name": name, _DEFAULT: identifier == default}, stage=stage
-        )
-    return found
+        is_default = identifier == default_id
+        stage = Stage.BASIS - 1 if is_default else Stage.BASIS
+        issuers[identifier] = replace(item, settings={"name": name, _DEFAULT: is_default}, stage=stage)
+    return issuers
 
 
 def _default_of(issuers: Mapping[str, Item]) -> Item | None:
@@ -58,60 +64,66 @@ def _default_of(issuers: Mapping[str, Item]) -> Item | None:
 
 
 def _has_issuers(session: Session) -> bool:
-    return session.server[0] != VAULT
+    product, _ = session.server
+    return product != VAULT
 
 
 def _find_issuer(issuers: Mapping[str, Mapping[str, Any]], public_key: Any) -> str:
-    """The id of the server's issuer with this key, or ""."""
-    return next(
-        (name for name, fields in issuers.items() if _key(fields.get(_PUBLIC)) == _key(public_key)), ""
-    )
+    """Return the ID of the server's issuer with this public key, or ""."""
+    for identifier, fields in issuers.items():
+        if _key(fields.get(_PUBLIC)) == _key(public_key):
+            return identifier
+    return ""
 
 
 def _server_issuers(session: Session, engine: str) -> dict[str, dict[str, Any]]:
-    """The server's issuers by their ids."""
+    """Read the server's issuers, by ID."""
     issuers = {
-        each: session.read(f"{engine}issuer/{each}")
-        for each in session.list(f"{engine}issuers/", optional=True)
+        identifier: session.read(f"{engine}issuer/{identifier}")
+        for identifier in session.list(f"{engine}issuers/", optional=True)
     }
     return {identifier: fields for identifier, fields in issuers.items() if fields}
 
 
 class Authority(Part):
-    """The one CA of Vault and of older OpenBao. Named alone, or for Vault, it is OpenBao's default issuer."""
+    """`config/ca`, the only CA of Vault and of older OpenBao.
+
+    If the backup has issuers, its default issuer is used when this path is requested by name, or when the
+    server is Vault.
+    """
 
     stage = Stage.BASIS
     blocks = False
     reasons = _KEY_REASONS
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
-        """An upgrade of OpenBao may leave the old records beside the issuers."""
+        """Load the CA. Issuers take precedence, since an OpenBao upgrade may leave the old records behind."""
         if issuers := _stored_issuers(backup):
             default = _default_of(issuers)
             wanted = name is not None or not _has_issuers(self._session)
             return [replace(default, name="")] if default and wanted else []
-        records = {each: backup.record(f"config/ca_{each}") for each in (_PUBLIC, _PRIVATE)}
+        records = {field: backup.record(f"config/ca_{field}") for field in (_PUBLIC, _PRIVATE)}
         if all(text is None for text in records.values()):
             return []
-        keys = {each: (read_data(text or b"") or {}).get("key") for each, text in records.items()}
+        keys = {field: (read_data(text or b"") or {}).get("key") for field, text in records.items()}
         return [Item("", keys) if all(keys.values()) else unknown_form("")]
 
     def look(self, item: Item) -> Found:
         """Compare the public keys."""
-        found = self._session.read(self.path(""), unset=True)
-        if found is None:
+        server_ca = self._session.read(self.path(""), unset=True)
+        if server_ca is None:
             return Found(Presence.MISSING)
-        if _key(found.get(_PUBLIC)) == _key(item.data[_PUBLIC]):
+        if _key(server_ca.get(_PUBLIC)) == _key(item.data[_PUBLIC]):
             return Found(Presence.SAME)
         why = "the server has a different CA, which its roles sign with; a key is never replaced: use --into"
         return Found(Presence.KEPT, note=why, displaced=True)
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """One right on its path."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` on `config/ca`."""
         return [Right(self.path(""), "update")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """Send both keys."""
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+        """Send the public and the private key."""
         return self._session.post(self.path(""), item.data, reasons=self.reasons)
 
 
@@ -123,64 +135,67 @@ class Issuers(Part):
     reasons = _KEY_REASONS
 
     def names(self) -> Iterator[str]:
-        """Those that have a name: the ids of the others differ after a restore."""
+        """Return only the named issuers, because the IDs of the others differ after a restore."""
         issuers = _server_issuers(self._session, self._engine).values()
-        return (each["issuer_name"] for each in issuers if each.get("issuer_name"))
+        return (fields["issuer_name"] for fields in issuers if fields.get("issuer_name"))
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """By name or id. Without the default one, the server would take another for that."""
+        """Load issuers by name or ID.
+
+        The others depend on the default issuer. Without it, the server would make one of them the default.
+        """
         issuers = _stored_issuers(backup)
         default = _default_of(issuers)
         for identifier, item in issuers.items():
             if name not in (None, identifier, item.name):
                 continue
             if _has_issuers(self._session):
-                yield (
-                    replace(item, needs=(self.path(default.name),))
-                    if default and item is not default
-                    else item
-                )
+                if default and item is not default:
+                    yield replace(item, needs=(self.path(default.name),))
+                else:
+                    yield item
             elif item is not default:
                 yield Item(item.name, absent="Vault supports only one CA per engine", left_out=True)
             elif name is not None:
                 yield Item(item.name, absent=f"Vault has no issuers; restore it as {_CA}", left_out=True)
 
     def look(self, item: Item) -> Found:
-        """Find its public key. Roles find it by its name."""
+        """Look the issuer up by its public key, and compare its name, which roles refer to."""
         issuers = _server_issuers(self._session, self._engine)
-        own = _find_issuer(issuers, item.data[_PUBLIC])
-        if any(fields.get("issuer_name") == item.name and other != own for other, fields in issuers.items()):
+        server_id = _find_issuer(issuers, item.data[_PUBLIC])
+        if any(
+            fields.get("issuer_name") == item.name and other != server_id for other, fields in issuers.items()
+        ):
             why = (
                 "the server has a different issuer with this name, which roles that name it sign with; a key "
                 "is never replaced: rename it, or use --into"
             )
-            return Found(Presence.KEPT, note=why, displaced=not own)
-        if own:
-            called = issuers[own].get("issuer_name") or own
-            if called == item.name or not self._is_named(item):
+            return Found(Presence.KEPT, note=why, displaced=not server_id)
+        if server_id:
+            server_name = issuers[server_id].get("issuer_name") or server_id
+            if server_name == item.name or not self._is_named(item):
                 return Found(Presence.SAME)
             return Found(
                 Presence.DIFFERENT,
-                {"id": own},
-                f"named {called} on the server",
+                {"id": server_id},
+                f"named {server_name} on the server",
                 loss="the server's issuer is renamed",
             )
-        default, warning = item.settings[_DEFAULT], "it gets a new id"
-        if not default:
+        set_default = item.settings[_DEFAULT]
+        warning = "it gets a new id"
+        if not set_default:
             warning += "; it becomes the default only if the engine has no default by then"
         elif self._session.read(self._engine + _CA, unset=True):
-            default, warning = (
-                False,
-                f"{warning}; it was the default, but the server keeps its current default",
-            )
-        return Found(Presence.MISSING, {_DEFAULT: default}, warning=warning)
+            set_default = False
+            warning += "; it was the default, but the server keeps its current default"
+        return Found(Presence.MISSING, {_DEFAULT: set_default}, warning=warning)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """One right, on the path that imports or renames."""
+        """Return `update` on the path that imports or renames the issuer."""
         return [Right(self._path_of_write(item, found), "update")]
 
     def write(self, item: Item, found: Found) -> str:
-        """Send both keys, or only the name."""
+        """Import the key pair, or rename the existing issuer."""
         renames = "id" in found.state
         body = {"issuer_name": item.name} if renames else item.data | {"set_default": found.state[_DEFAULT]}
         return self._session.post(self._path_of_write(item, found), body, reasons=self.reasons)
@@ -188,21 +203,22 @@ class Issuers(Part):
     def _path_of_write(self, item: Item, found: Found) -> str:
         if "id" in found.state:
             return self.path(found.state["id"])
-        return f"{self._engine}issuers/import{f'/{item.name}' if self._is_named(item) else ''}"
+        suffix = f"/{item.name}" if self._is_named(item) else ""
+        return f"{self._engine}issuers/import{suffix}"
 
     def _is_named(self, item: Item) -> bool:
-        """Whether the item has a name, its own or that of --into, and not just an id."""
+        """Return whether the item has a name, its own or that of --into, and not just an id."""
         return bool(item.settings["name"]) or not (len(item.name) == 36 and item.name.count("-") == 4)
 
 
 class DefaultIssuer(Part):
-    """Which of OpenBao's issuers signs for the roles that name none."""
+    """The setting that selects which OpenBao issuer signs for the roles that specify none."""
 
     stage = Stage.BASIS + 1
     blocks = False
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterable[Item]:
-        """The public key of the backup's default."""
+        """Load an item with the public key of the backup's default issuer."""
         default = _default_of(_stored_issuers(backup))
         if default is None or default.absent:
             return []
@@ -213,13 +229,13 @@ class DefaultIssuer(Part):
         return [Item("", {_PUBLIC: default.data[_PUBLIC]}, {"issuer": path}, needs=(path,))]
 
     def load_beside(self, backup: StoredEngine, prefix: str, name: str | None) -> Iterable[Item]:
-        """Only with the issuer that was the default."""
+        """Load the setting only if the backup's default is among the selected issuers."""
         issuers = _stored_issuers(backup).items() if prefix == _ISSUER else ()
-        chosen = any(item.settings[_DEFAULT] and name in (None, key, item.name) for key, item in issuers)
-        return self.load(backup, None) if chosen else ()
+        is_selected = any(item.settings[_DEFAULT] and name in (None, key, item.name) for key, item in issuers)
+        return self.load(backup, None) if is_selected else ()
 
     def look(self, item: Item) -> Found:
-        """An import of this restore may set it, so the check for a change is in the write."""
+        """Compare the default issuer. An import of this restore may set it, so `write` checks for changes."""
         current = self._current()
         if current == _key(item.data[_PUBLIC]):
             return Found(Presence.SAME)
@@ -233,21 +249,22 @@ class DefaultIssuer(Part):
         return Found(Presence.DIFFERENT, {_PUBLIC: current}, note, guarded=True, loss=loss)
 
     def rights(self, item: Item, found: Found) -> Iterable[Right]:
-        """The import of a missing issuer fills a missing default."""
-        imported = not (
-            found.state or _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])
-        )
-        return [] if imported else [Right(self.path(""), "update")]
+        """Return `update` on the setting, unless importing the issuer will fill in a missing default."""
+        if found.state or _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC]):
+            return [Right(self.path(""), "update")]
+        return []
 
     def write(self, item: Item, found: Found) -> str:
-        """The server's former default stays as an issuer."""
-        if (current := self._current()) == _key(item.data[_PUBLIC]):
+        """Set the default issuer. The server's previous default remains as an ordinary issuer."""
+        current = self._current()
+        if current == _key(item.data[_PUBLIC]):
             return ""
         if current != found.state.get(_PUBLIC, []):
             return CONFLICT
-        if not (own := _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])):
+        server_id = _find_issuer(_server_issuers(self._session, self._engine), item.data[_PUBLIC])
+        if not server_id:
             return f"that issuer is missing on the server; restore {item.settings['issuer']} first"
-        return self._session.post(self.path(""), {_DEFAULT: own}, secrets=())
+        return self._session.post(self.path(""), {_DEFAULT: server_id}, secrets=())
 
     def _current(self) -> list[str]:
         return _key((self._session.read(self._engine + _CA, unset=True) or {}).get(_PUBLIC, ""))
@@ -260,15 +277,15 @@ class Roles(Fields):
     defaults: Mapping[str, Any] = {_REF: _DEFAULT}
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """A role for certificates needs its CA."""
+        """Load the roles. A role that signs certificates depends on its CA."""
         if next(backup.records(self.prefix), None) is None:
-            return  # no server needs to start
+            return  # avoid starting the scratch server
         issuers = _stored_issuers(backup)
         for item in super().load(backup, name):
             yield self._with_issuer(item, issuers) if item.data.get("key_type") == "ca" else item
 
     def _with_issuer(self, item: Item, issuers: Mapping[str, Item]) -> Item:
-        """A role that names its issuer by the id gets that issuer's public key."""
+        """Add a role's issuer as a dependency. If it is referenced by ID, also record its public key."""
         reference = item.data.get(_REF) or _DEFAULT
         by_name = {issuer.name: issuer for issuer in issuers.values()} | {_DEFAULT: _default_of(issuers)}
         issuer = issuers.get(reference) or by_name.get(reference)
@@ -279,11 +296,11 @@ class Roles(Fields):
         return replace(item, data=item.data | {_REF: reference}, settings=settings, needs=needs)
 
     def look(self, item: Item) -> Found:
-        """Compare it with the server's id of its issuer."""
+        """Compare a role, using the server's ID of its issuer."""
         return super().look(self._resolved(item) or item)
 
     def write(self, item: Item, found: Found) -> str:
-        """Send it with the server's id of its issuer."""
+        """Write a role, using the server's ID of its issuer."""
         resolved = self._resolved(item)
         if resolved is None:
             return (
@@ -292,20 +309,21 @@ class Roles(Fields):
         return super().write(resolved, found)
 
     def _resolved(self, item: Item) -> Item | None:
+        """Replace an issuer ID in a role with the server's. Return None if that issuer is missing."""
         if not item.settings:
             return item
-        own = _find_issuer(_server_issuers(self._session, self._engine), item.settings[_PUBLIC])
-        return replace(item, data=item.data | {_REF: own}) if own else None
+        server_id = _find_issuer(_server_issuers(self._session, self._engine), item.settings[_PUBLIC])
+        return replace(item, data=item.data | {_REF: server_id}) if server_id else None
 
 
 class AnyAddress(Setting):
-    """The roles that may make passwords for any address. They must exist first."""
+    """The list of roles that may create passwords for any address. The roles must exist first."""
 
     stage = Stage.ITEM + 1
     with_enable = False
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """With the roles that it needs."""
+        """Load the setting, with its roles as dependencies."""
         for item in super().load(backup, name):
             yield replace(
                 item, needs=tuple(self._engine + _ROLES + role for role in item.data.get("roles") or ())

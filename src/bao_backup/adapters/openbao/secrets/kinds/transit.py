@@ -9,7 +9,7 @@ from __future__ import annotations
 import hmac
 import shlex
 from base64 import b64encode
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cached_property
 from typing import Any
@@ -35,7 +35,7 @@ from bao_backup.core.secrets.transit import (
     why_unsupported,
 )
 
-#: What the record and the API both call the same.
+#: Fields with the same name in the record and in the API.
 _FLAGS = (
     "exportable",
     "allow_plaintext_backup",
@@ -43,13 +43,13 @@ _FLAGS = (
     "min_decryption_version",
     "min_encryption_version",
 )
-#: What decides how the key works, by the API's names.
+#: The API fields that determine how a key works.
 _USE = ("type", "derived", "kdf", "convergent_encryption", "soft_deleted")
 _CACHE = "cache-config"
 _ANOTHER = "the server has a different key with this name"
 #: The engine stores its own key for imports among the others.
 _WRAPPING = "import/"
-#: The text whose HMAC tells keys apart. Each version of each type has a random key for HMACs.
+#: The message whose HMAC distinguishes keys. Every version of every key type has a random HMAC key.
 _PROBE = b"bao-backup: is this the same key?"
 
 
@@ -60,101 +60,133 @@ class _Archive(msgspec.Struct):
 
 
 class Keys(Part):
-    """The keys of an engine. One that exists is never written."""
+    """The keys of a transit engine. An existing key is never overwritten."""
 
     verifies_writes = True
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """Join the two records of each key."""
+        """Load the keys, joining the policy record and the archive record of each."""
         if name is not None:
             if not name.startswith(_WRAPPING) and (policy := backup.record(f"policy/{name}")) is not None:
                 yield self._item(backup, name, policy, backup.record(f"archive/{name}") or b"")
             return
         archives = backup.records("archive/")
         archive = next(archives, None)
-        for each, policy in backup.records("policy/"):
-            while archive is not None and archive[0] < each:
+        for key_name, policy in backup.records("policy/"):
+            while archive is not None and archive[0] < key_name:
                 archive = next(archives, None)
-            if not each.startswith(_WRAPPING):
-                versions = archive[1] if archive is not None and archive[0] == each else b""
-                yield self._item(backup, each, policy, versions)
+            if not key_name.startswith(_WRAPPING):
+                versions = archive[1] if archive is not None and archive[0] == key_name else b""
+                yield self._item(backup, key_name, policy, versions)
 
     def look(self, item: Item) -> Found:
-        """Compare the types and the times of the versions, and then the newest one that both have."""
-        key, ours, path = self._session.read(self.path(item.name)), item.settings, self.path(item.name)
+        """Compare a key's type and version timestamps, then the HMAC of the newest version on both sides."""
+        path = self.path(item.name)
+        key = self._session.read(path)
+        expected = item.settings
         if key is None:
-            cached = ours["type"] in MLDSA_TYPES and not self._may_empty_cache
-            return Found(Presence.MISSING, plan_warning=self._stale_cache if cached else "")
-        theirs = {number: _created(version) for number, version in (key.get("keys") or {}).items()}
-        shared = theirs.keys() & ours["created"].keys()
-        trimmed = False
-        if key.get("type") != ours["type"]:
-            why = f"{_ANOTHER}, of type {key.get('type')} instead of {ours['type']}"
-        elif any(theirs[number] != ours["created"][number] for number in shared):
-            why = _ANOTHER
-        elif key.get("soft_deleted") and not ours["soft_deleted"]:
-            return Found(
-                Presence.KEPT, note=f"the server's key is soft-deleted: write to {path}/soft-delete-restore"
-            )
-        elif key.get("latest_version", 0) < ours["latest_version"]:
-            why = f"the server's key lacks the backup's version {ours['latest_version']}"
-        elif (same := self._verifies(item, max(shared or ours["created"], key=int, default=""))) is False:
-            why = _ANOTHER
-        elif trimmed := key.get("min_available_version", 0) > max(1, ours["min_available_version"]):
+            cache_stays_stale = expected["type"] in MLDSA_TYPES and not self._may_empty_cache
+            return Found(Presence.MISSING, plan_warning=self._stale_cache if cache_stays_stale else "")
+
+        server_created = {number: _created(version) for number, version in (key.get("keys") or {}).items()}
+        shared_versions = server_created.keys() & expected["created"].keys()
+        if key.get("type") != expected["type"]:
+            why = f"{_ANOTHER}, of type {key.get('type')} instead of {expected['type']}"
+            return self._keep_server_key(item, why)
+        if any(server_created[number] != expected["created"][number] for number in shared_versions):
+            return self._keep_server_key(item, _ANOTHER)
+        if key.get("soft_deleted") and not expected["soft_deleted"]:
+            note = f"the server's key is soft-deleted: write to {path}/soft-delete-restore"
+            return Found(Presence.KEPT, note=note)
+        if key.get("latest_version", 0) < expected["latest_version"]:
+            why = f"the server's key lacks the backup's version {expected['latest_version']}"
+            return self._keep_server_key(item, why)
+        return self._compare_material(item, key, server_created.keys())
+
+    def _compare_material(
+        self, item: Item, key: Mapping[str, Any], server_versions: Collection[str]
+    ) -> Found:
+        """Check by HMAC that the server has the same key, and that it has not trimmed any needed version."""
+        expected = item.settings
+        shared_versions = expected["created"].keys() & server_versions
+        newest_version = max(shared_versions or expected["created"], key=int, default="")
+        hmac_matches = self._verifies(item, newest_version)
+        if hmac_matches is False:
+            return self._keep_server_key(item, _ANOTHER)
+        if key.get("min_available_version", 0) > max(1, expected["min_available_version"]):
             why = f"the server has trimmed the versions below {key['min_available_version']}"
-        else:
-            flags = [name for name in _FLAGS if key.get(name) != ours[name]]
-            notes = [f"the server keeps its own values of {', '.join(flags)}"] if flags else []
-            if same is None and theirs and not shared:  # a key of the type hmac never shows its versions
-                notes.append("the server shows none of the backup's versions, so it may be a different key")
-            elif same is None:
-                notes.append(
-                    "not known to be the same key: the server returns no key material, and comparing needs "
-                    f"update on {self._engine}verify/{item.name}"
-                )
-            if key.get("min_decryption_version", 0) > (oldest := max(1, ours["min_decryption_version"])):
-                command = shlex.join(["bao", "write", f"{path}/config", f"min_decryption_version={oldest}"])
-                notes.append(f"the key rejects data from older versions; to allow them again, run: {command}")
-                return Found(Presence.KEPT, note="; ".join(notes))
-            return Found(Presence.SAME if same else Presence.NOT_COMPARED, note="; ".join(notes))
-        options = shlex.join([ours["source"], "--into", f"{path}-restored"])
-        advice = f"a key is never replaced; to get the backup's key under another name, restore {options}"
-        return Found(Presence.KEPT, note=f"{why}; {advice}", displaced=not trimmed)
+            return self._keep_server_key(item, why, displaced=False)
+
+        # A key of the type hmac never shows its versions.
+        disjoint = bool(server_versions) and not shared_versions
+        return self._compare_flags(item, key, verified=bool(hmac_matches), disjoint=disjoint)
+
+    def _keep_server_key(self, item: Item, why: str, *, displaced: bool = True) -> Found:
+        """Return the result for a key that differs, with a hint to restore it under another name."""
+        options = shlex.join([item.settings["source"], "--into", f"{self.path(item.name)}-restored"])
+        hint = f"a key is never replaced; to get the backup's key under another name, restore {options}"
+        return Found(Presence.KEPT, note=f"{why}; {hint}", displaced=displaced)
+
+    def _compare_flags(self, item: Item, key: Mapping[str, Any], *, verified: bool, disjoint: bool) -> Found:
+        """Compare the flags of a key on the server that is not known to differ from the backup's.
+
+        `verified` means that an HMAC confirmed the key. `disjoint` means that the server shows versions, but
+        none of the backup's.
+        """
+        flags = [name for name in _FLAGS if key.get(name) != item.settings[name]]
+        notes = [f"the server keeps its own values of {', '.join(flags)}"] if flags else []
+        if not verified and disjoint:
+            notes.append("the server shows none of the backup's versions, so it may be a different key")
+        elif not verified:
+            notes.append(
+                "not known to be the same key: the server returns no key material, and comparing needs "
+                f"update on {self._engine}verify/{item.name}"
+            )
+        oldest = max(1, item.settings["min_decryption_version"])
+        if key.get("min_decryption_version", 0) > oldest:
+            path = self.path(item.name)
+            command = shlex.join(["bao", "write", f"{path}/config", f"min_decryption_version={oldest}"])
+            notes.append(f"the key rejects data from older versions; to allow them again, run: {command}")
+            return Found(Presence.KEPT, note="; ".join(notes))
+        return Found(Presence.SAME if verified else Presence.NOT_COMPARED, note="; ".join(notes))
 
     def _verifies(self, item: Item, version: str) -> bool | None:
-        """Whether the server accepts an HMAC by the backup's key. None if it does not say."""
+        """Return whether the server accepts an HMAC from the backup's key, or None if that is unknown."""
         if version not in item.settings["hmacs"]:
             return None
         path = f"{self._engine}verify/{item.name}"
         body = {"input": b64encode(_PROBE).decode(), "hmac": item.settings["hmacs"][version]}
         doing = f"compare {self.path(item.name)} at {self._session.address}"
-        reply = self._session.call(doing, "POST", path, body, writes=False)
-        data = reply.decode().get("data") if reply.status == 200 else None
+        response = self._session.call(doing, "POST", path, body, writes=False)
+        data = response.decode().get("data") if response.status == 200 else None
         valid = data.get("valid") if isinstance(data, dict) else None
         return valid if isinstance(valid, bool) else None
 
-    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - the port's
-        """Only the path that restores."""
+    def rights(self, item: Item, found: Found) -> Iterable[Right]:  # noqa: ARG002 - required by the port
+        """Return `update` on the key's restore path."""
         return [Right(f"{self._engine}restore/{item.name}", "update")]
 
-    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - the port's
-        """Without `force`, the server refuses a name that exists."""
+    def write(self, item: Item, found: Found) -> str:  # noqa: ARG002 - required by the port
+        """Restore the key and verify it. `force` is not sent, so the server rejects an existing name."""
         path = f"{self._engine}restore/{item.name}"
         doing = f"write {path} at {self._session.address}"
-        reply = self._session.call(doing, "POST", path, item.data)
-        if "already exists" in reply.errors():
+        response = self._session.call(doing, "POST", path, item.data)
+        if "already exists" in response.errors():
             return f"{CONFLICT}; {self.look(item).note}".removesuffix("; ")
-        return self._session.judge(doing, path, reply) or self._read_back(item) or self._empty_cache(item)
+        return self._session.judge(doing, path, response) or self._read_back(item) or self._empty_cache(item)
 
     def _empty_cache(self, item: Item) -> str:
-        """OpenBao 2.7 caches a restored ML-DSA key in a form with which each signing request panics."""
+        """Clear the engine's cache after restoring an ML-DSA key. Return a warning if that fails.
+
+        OpenBao 2.7 caches such a key in a form that makes every signing request panic.
+        """
         if item.settings["type"] not in MLDSA_TYPES or not self._may_empty_cache:
             return ""
         path = self._engine + _CACHE
-        reply = self._session.call(f"read {path} at {self._session.address}", "GET", path)
-        if "caching is disabled" in reply.errors():
+        response = self._session.call(f"read {path} at {self._session.address}", "GET", path)
+        if "caching is disabled" in response.errors():
             return ""
-        config = reply.decode().get("data")
+        config = response.decode().get("data")
         failed = not isinstance(config, dict) or self._session.post(path, config)
         return self._stale_cache if failed else ""
 
@@ -173,6 +205,7 @@ class Keys(Part):
         )
 
     def _read_back(self, item: Item) -> str:
+        """Read a restored key back. Return a message if its settings differ from the item's, else ""."""
         key = self._session.read(self.path(item.name)) or {}
         expected = {name: item.settings[name] for name in (*_FLAGS, *_USE)}
         changed = [name for name, value in expected.items() if (key.get(name) or None) != (value or None)]
@@ -183,36 +216,42 @@ class Keys(Part):
         return ""
 
     def _item(self, backup: StoredEngine, name: str, policy: bytes, archive: bytes) -> Item:
+        """Build the item for `transit/restore` from a key's two records, translating its type if needed."""
         try:
             key = msgspec.json.decode(policy, type=KeyRecord)
-            versions = msgspec.json.decode(archive, type=_Archive)
+            archived = msgspec.json.decode(archive, type=_Archive)
             fields = msgspec.json.decode(policy, type=dict[str, msgspec.Raw])  # keys have huge numbers
             settings = {flag: msgspec.json.decode(fields[flag]) for flag in _FLAGS}
         except (msgspec.DecodeError, KeyError):
             return unknown_form(name)
-        every = dict(enumerate(versions.keys, key.min_available_version)) | key.keys
-        if key.archive_version != key.latest_version or key.latest_version not in every:
+        all_versions = dict(enumerate(archived.keys, key.min_available_version)) | key.keys
+        if key.archive_version != key.latest_version or key.latest_version not in all_versions:
             return unknown_form(name)
         if unknown := unknown_value(key):
             return Item(name, absent=f"{unknown} is unknown; {UPGRADE}", left_out=True)
         if not is_portable(key):
-            if why := why_unsupported(key, *self._session.server):
+            product, server_version = self._session.server
+            if why := why_unsupported(key, product, server_version):
                 return Item(name, absent=why, left_out=True)
-            fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, self._session.server[0]))
+            fields["type"] = msgspec.Raw(b"%d" % type_number(key.type_name, product))
         blob = b'{"policy":%b,"archived_keys":%b}' % (msgspec.json.encode(fields), archive)
-        settings |= _settings(key, every) | {"source": backup.mount.full_path + self.prefix + name}
+        settings |= _settings(key, all_versions) | {"source": backup.mount.full_path + self.prefix + name}
         notes = [
             f"up to version {key.latest_version}: data encrypted after a later rotation stays unreadable"
         ]
-        notes += ["the server rotates it as soon as a rotation is due"] if key.auto_rotate_period else []
-        notes += ["soft-deleted, as in the backup"] if key.soft_deleted else []
+        if key.auto_rotate_period:
+            notes.append("the server rotates it as soon as a rotation is due")
+        if key.soft_deleted:
+            notes.append("soft-deleted, as in the backup")
         return Item(name, {"backup": b64encode(blob).decode()}, settings, note="; ".join(notes))
 
 
 class KeysConfig(TemporaryFlag, Setting):
     """`config/keys`. Without `disable_upsert`, an encryption under a missing name creates a new key."""
 
-    flag, covered, protects = "disable_upsert", "keys/", True
+    flag = "disable_upsert"
+    covered = "keys/"
+    protects = True
     first_stage = Stage.MOUNT
     without = (
         "an application that encrypts during the restore can create a new key under an old name, which "
@@ -220,23 +259,22 @@ class KeysConfig(TemporaryFlag, Setting):
     )
 
     def load(self, backup: StoredEngine, name: str | None) -> Iterator[Item]:
-        """Upserts are allowed only after the keys are back."""
+        """Load the configuration. If it allows upserts, it is written only after the keys."""
         for item in super().load(backup, name):
             allows_upserts = not (item.absent or item.data.get(self.flag))
             yield replace(item, stage=Stage.ITEM + 1) if allows_upserts else item
 
 
 def _settings(key: KeyRecord, versions: Mapping[int, KeyVersion]) -> dict[str, Any]:
-    """What the server's key is compared with."""
+    """Return the attributes of the backup's key that the server's key is compared with."""
+    hmacs = {}
+    for number, version in versions.items():
+        if version.hmac_key:
+            digest = hmac.digest(version.hmac_key, _PROBE, "sha256")
+            hmacs[str(number)] = f"vault:v{number}:{b64encode(digest).decode()}"
     return {
         "created": {str(number): version.created for number, version in versions.items() if number},
-        "hmacs": {
-            str(
-                number
-            ): f"vault:v{number}:{b64encode(hmac.digest(version.hmac_key, _PROBE, 'sha256')).decode()}"
-            for number, version in versions.items()
-            if version.hmac_key
-        },
+        "hmacs": hmacs,
         "latest_version": key.latest_version,
         "min_available_version": key.min_available_version,
         "type": key.type_name,
@@ -248,7 +286,7 @@ def _settings(key: KeyRecord, versions: Mapping[int, KeyVersion]) -> dict[str, A
 
 
 def _created(version: Any) -> int | None:
-    """The API returns a number for a symmetric key, and an object for the others."""
+    """Return a version's creation time. The API gives a number for symmetric keys, else an object."""
     if isinstance(version, dict) and isinstance(text := version.get("creation_time"), str):
         return int(datetime.fromisoformat(text).timestamp())
     return version if isinstance(version, int) else None
@@ -256,7 +294,8 @@ def _created(version: Any) -> int | None:
 
 def _parts(session: Session, engine: str) -> Sequence[Part]:
     cache = Setting(session, engine, _CACHE, record="config/cache")
-    cache.stage, cache.blocks = Stage.ITEM - 1, False  # no key depends on it, but its write may repeat it
+    cache.stage = Stage.ITEM - 1  # before the keys, since restoring one may write this setting again
+    cache.blocks = False  # no key depends on it
     return Keys(session, engine, "keys/"), KeysConfig(session, engine, "config/keys"), cache
 
 
