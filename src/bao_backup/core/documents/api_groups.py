@@ -1,4 +1,4 @@
-"""The API groups of documents. The OpenBao operator has the first until 0.6, and the second from 0.7 on."""
+"""The API groups of documents. The OpenBao operator uses the first until 0.6, and the second from 0.7."""
 
 from __future__ import annotations
 
@@ -9,5 +9,9 @@ API_VERSIONS = tuple(f"{group}/v1alpha1" for group in GROUPS)
 
 
 def annotation_key(annotations: Mapping[str, str], name: str) -> str:
-    """The key of the annotation that has this name in either group, and a value. Empty if there is none."""
-    return next((key for group in GROUPS if annotations.get(key := f"{group}/{name}")), "")
+    """Return the key of the non-empty annotation `name` in either API group, or "" if there is none."""
+    for group in GROUPS:
+        key = f"{group}/{name}"
+        if annotations.get(key):
+            return key
+    return ""

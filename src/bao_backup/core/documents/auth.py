@@ -22,7 +22,7 @@ def _names(methods: tuple[AuthMethod, ...], last: str = "or") -> str:
 
 
 def _rules_of_methods() -> Iterator[Rule]:
-    """Rules for the fields that only some methods have."""
+    """Yield the rules for the fields that only some auth methods accept or require."""
     for field in ("role", "audience", "region"):
         methods = methods_with(field)
         yield only_if(field, OneOf("method", methods), f"expected only with method {_names(methods)}")
@@ -30,8 +30,8 @@ def _rules_of_methods() -> Iterator[Rule]:
         ("role", "expected a role, which this method requires"),
         ("audience", "expected the resource that is configured in the auth method"),
     ):
-        needed = tuple(method for method in AuthMethod if field in method.facts.needs)
-        yield Rule(field, Given(field) | ~OneOf("method", needed), expected)
+        required_by = tuple(method for method in AuthMethod if field in method.facts.needs)
+        yield Rule(field, Given(field) | ~OneOf("method", required_by), expected)
 
 
 _BY_SECRET = OneOf("method", methods_by(Proof.SECRET))
@@ -39,7 +39,7 @@ _METHODS_BY_SECRET = f"method {_names(methods_by(Proof.SECRET))}"
 
 
 class Auth(DocumentPart, frozen=True, kw_only=True):
-    """One way to log in."""
+    """An auth method and its settings."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         *_rules_of_methods(),
@@ -116,42 +116,44 @@ class Auth(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def mount(self) -> str:
-        """The mount, or the method's usual one; empty for a token, which needs none."""
+        """The configured mount path, or the method's default. Empty for a token, which needs none."""
         return self.mount_path.strip("/") or self.method.usual_mount
 
 
 class ServerAccess(Value, frozen=True, kw_only=True, forbid_unknown_fields=True):
-    """What a run is given of a cluster's servers: the document's own parts, with files in place of Secrets.
+    """A run's connection and login settings: the document's parts, with files in place of Secrets.
 
-    The files are read again at each login, so that a rotated credential is used at once.
+    The files are reread at each login, so that a rotated credential takes effect immediately.
     """
 
     connection: ConnectionSpec
     auth: Auth
-    #: For method token, in place of a file: the variable that holds it. Only where a person types a command.
+    #: For method token, instead of a file: the environment variable that holds it. Command line only.
     token_variable: str = ""
-    #: For method token, in place of a file: the program that prints it. Only where a person types a command.
+    #: For method token, instead of a file: the program that prints it. Command line only.
     token_helper: str = ""
     #: Where the login is configured. Errors about its files name it.
     login_source: str = "spec.backup.auth"
-    #: Whether to accept any certificate. No document can say that.
+    #: Whether to accept any certificate. Documents cannot set this.
     skip_verify: bool = False
-    #: Whether a shell or options name the server. Only then do HTTPS_PROXY and HTTP_PROXY apply to it.
+    #: Whether the address comes from the shell or from options. Only then do HTTPS_PROXY and HTTP_PROXY
+    #: apply.
     from_shell: bool = False
-    #: For each of: to connect, to shake hands, to answer a small call.
+    #: The timeout that applies separately to connecting, the TLS handshake and the response to a small
+    #: request.
     connect_seconds: float = 5.0
-    #: How long a snapshot may give no byte.
+    #: How long a snapshot download may stall.
     stall_seconds: float = 60.0
 
     @property
     def client_certificate(self) -> tuple[str, str]:
-        """The files with the client certificate and its key: those of the login if it uses one."""
+        """The paths of the client certificate and its key. With method cert, the login's take precedence."""
         if self.auth.method is AuthMethod.CERT:
             return f"{self.auth.file}/{CERTIFICATE_KEY}", f"{self.auth.file}/{PRIVATE_KEY}"
         return self.connection.client_cert_file, self.connection.client_key_file
 
 
-#: The short forms of `auth`. Documents of backups and of restores have them.
+#: The shorthands for `auth`, which cluster and restore documents share.
 JwtAuthRole = Annotated[
     str, Meta(max_length=512, description="Shorthand for auth with method jwt and this role.")
 ]
@@ -165,7 +167,7 @@ TokenSecretRef = Annotated[
 ]
 
 
-#: A document may have either `auth` or its short forms.
+#: A document may have either `auth` or its shorthands.
 ONE_LOGIN = (
     only_if("jwtAuthRole", ~Given("auth"), "expected only one login, but auth is also set"),
     only_if("tokenSecretRef.name", ~Given("auth"), "expected only one login, but auth is also set"),

@@ -59,7 +59,7 @@ check_time_zone = TextRule(
 
 
 class Objectives(DocumentPart, frozen=True, kw_only=True):
-    """How old the last success may become before it is a finding. An empty field follows the schedule."""
+    """The maximum ages of the last successes. An empty field is derived from the schedule."""
 
     max_age: Annotated[str, checked(check_age, "Maximum age of the last good backup, e.g. 26h.")] = ""
     max_verify_age: Annotated[
@@ -106,14 +106,14 @@ class JobTemplate(DocumentPart, frozen=True, kw_only=True):
     ] = ()
 
     def faults(self) -> Iterable[tuple[str, str]]:
-        """Each environment variable needs a name."""
-        for number, variable in enumerate(self.env):
+        """Yield a problem for each environment variable without a name."""
+        for index, variable in enumerate(self.env):
             if not isinstance(variable.get("name"), str) or not variable["name"]:
-                yield f"env[{number}].name", "expected a non-empty string"
+                yield f"env[{index}].name", "expected a non-empty string"
 
 
 _SAME_FIELDS: list[Condition] = [Same(f"copy.target.{field}", f"target.{field}") for field in PLACE]
-#: Whether copies would go where the backups are. `copy` itself compares what the stores say of themselves.
+#: Whether `copy` points at the primary target. A copy run also compares the locations that the stores report.
 _SAME_PLACE = reduce(Condition.__and__, _SAME_FIELDS)
 
 
@@ -247,13 +247,13 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     ] = ""
 
     def faults(self) -> Iterable[tuple[str, str]]:
-        """Also secondary targets that clash with another target."""
+        """Yield rule violations, and conflicts between the targets' names, locations and recipients."""
         yield from super().faults()
         yield from clashes(self.target, self.copy, self.secondary_targets)
         yield from encryption_faults(self.target, self.copy, self.secondary_targets)
 
     def canonical(self) -> Self:
-        """The same with the recipients of the primary target in each target that names none."""
+        """Return a copy in which targets without recipients inherit those of the primary target."""
         copy = self.copy
         return replace(
             self,
@@ -268,29 +268,31 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
     def secondaries(self) -> tuple[SecondaryTarget, ...]:
         """Every target but the primary one. `copy` is the last of them."""
         copy = self.copy
-        of_copy = (SecondaryTarget(name=COPY, target=copy.target, schedule=copy.schedule),) if copy else ()
-        return self.secondary_targets + of_copy
+        if not copy:
+            return self.secondary_targets
+        copy_target = SecondaryTarget(name=COPY, target=copy.target, schedule=copy.schedule)
+        return (*self.secondary_targets, copy_target)
 
     @property
     def target_names(self) -> tuple[str, ...]:
         """The names of all targets, the primary one first."""
-        return (PRIMARY, *(each.name for each in self.secondaries))
+        return (PRIMARY, *(secondary.name for secondary in self.secondaries))
 
     @property
     def fallback_names(self) -> tuple[str, ...]:
-        """The targets that take a backup when the primary one cannot, in their order."""
-        return tuple(each.name for each in self.secondary_targets if each.fallback)
+        """The names of the targets that take a backup when the primary one fails, in order."""
+        return tuple(secondary.name for secondary in self.secondary_targets if secondary.fallback)
 
     def at(self, name: str) -> Self:
-        """The configuration with this target as its only one, and with that target's retention and prune.
+        """Return a spec with the target `name` as its only target, and that target's retention and prune.
 
-        Each target is complete by itself, so whatever works on the primary target works on the result.
-        Raises ConfigurationError for an unknown name.
+        Each target is self-contained, so any operation on the primary target also works on the result. Raises
+        ConfigurationError for an unknown name.
         """
-        alone = replace(self, secondary_targets=(), copy=None)
+        primary_only = replace(self, secondary_targets=(), copy=None)
         if name == PRIMARY:
-            return alone
-        chosen = next((each for each in self.secondaries if each.name == name), None)
+            return primary_only
+        chosen = next((secondary for secondary in self.secondaries if secondary.name == name), None)
         if chosen is None:
             hint = f"use one of {', '.join(self.target_names)}"
             raise ConfigurationError(
@@ -298,16 +300,16 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
             )
         target = replace(chosen.target, path_prefix=self.target.path_prefix)
         return replace(
-            alone, target=target, retention=chosen.retention, retention_policy=None, prune=chosen.prune
+            primary_only, target=target, retention=chosen.retention, retention_policy=None, prune=chosen.prune
         )
 
     @property
     def drills(self) -> RestoreTestSpec | None:
-        """The drills to carry out. A `restoreTest` without `server` is the existing operator's."""
+        """The drill settings, or None. A `restoreTest` without `server` belongs to the OpenBao operator."""
         return self.restore_test if self.restore_test and self.restore_test.server else None
 
     def as_pruner(self) -> Self:
-        """The same with the credentials of `prune`, for runs that apply the retention."""
+        """Return a copy whose target uses the credentials of `prune`, for runs that apply retention."""
         if self.prune is None:
             return self
         target = replace(self.target, credentials_secret_ref=self.prune.credentials_secret_ref, role_arn="")
@@ -315,12 +317,12 @@ class BackupSpec(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def run_policy(self) -> RetentionPolicy | None:
-        """The rules that each backup applies itself. None: there are none, or `prune` applies them."""
+        """The retention policy that each backup run applies. None if there is none, or `prune` applies it."""
         return self.policy if self.prune is None else None
 
     @property
     def starting_deadline(self) -> timedelta | None:
-        """How long a slot may wait. None: until the next slot."""
+        """How late a backup may still start. None: until the next slot."""
         seconds = self.starting_deadline_seconds
         return None if seconds is None else timedelta(seconds=seconds)
 

@@ -1,6 +1,7 @@
-"""Decides whether a backup's URL or absolute path is in a target. Its other names fit a copy in any target.
+"""Checks whether a backup's URL or absolute path points into a given target.
 
-Whoever names one copy may distrust the others, or may mean to delete only that one.
+Other references to a backup, such as its ID, match its copy in any target. A user who names one copy may
+distrust the others, or may want to delete only that one.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ _HINT = "select that store as the target, or give only the ID to use the copy in
 
 
 def fits_target(text: str, prefix: str, target: Target) -> bool:
-    """Whether this name of a backup of the cluster at `prefix` may mean its copy in `target`."""
+    """Whether `reference` can mean the copy in `target` of a backup of the cluster at `prefix`."""
     store = _store_in(text, prefix)
     if not store:
         return True
@@ -30,29 +31,29 @@ def fits_target(text: str, prefix: str, target: Target) -> bool:
     endpoint = options.get("endpoint", target.endpoint)
     if endpoint.rstrip("/").lower() != target.endpoint.rstrip("/").lower():
         return False
-    scheme, _, place = store.partition("://")
+    scheme, _, location = store.partition("://")
     if scheme not in _SCHEMES:  # such as an HTTPS URL, whose path begins with the bucket
-        return place.endswith(f"/{target.bucket}")
+        return location.endswith(f"/{target.bucket}")
     # Azure's containers are printed with their account, and typed without it.
-    account, _, bucket = place.rpartition("/")
+    account, _, bucket = location.rpartition("/")
     account = options.get("account", account)
     is_other_account = bool(account and target.account) and account != target.account
     return scheme == target.provider.facts.scheme and bucket == target.bucket and not is_other_account
 
 
 def other_store_error(text: str, prefix: str, target: Target, hint: str = "") -> ConfigurationError:
-    """The error for a name that does not fit the selected `target`."""
+    """Return the error for a backup reference that points outside the selected `target`."""
     facts = target.provider.facts
-    named = _describe(_store_in(text, prefix), _options_in(text).get("endpoint", ""))
-    selected = _describe(
+    referenced_store = _describe(_store_in(text, prefix), _options_in(text).get("endpoint", ""))
+    selected_store = _describe(
         f"{facts.scheme}://{target.bucket if facts.remote else target.path}", target.endpoint
     )
-    why = f"its URL names {named}, but the selected target is {selected}"
+    why = f"its URL names {referenced_store}, but the selected target is {selected_store}"
     return ConfigurationError(f"use the backup {short_name(backup_path(text))}", why, hint=hint or _HINT)
 
 
 def _store_in(text: str, prefix: str) -> str:
-    """What precedes the key in the URL or absolute path of the cluster's backup. Empty for other names."""
+    """Return the part of a backup's URL or absolute path before its key, or "" for other references."""
     folder = backup_path(text).rpartition("/")[0]
     store = folder.removesuffix(f"/{prefix}")
     return store if store != folder and ("://" in store or store.startswith("/")) else ""
@@ -63,7 +64,7 @@ def _options_in(url: str) -> dict[str, str]:
 
 
 def _describe(store: str, endpoint: str) -> str:
-    """The store for a message. An address with a user name is withheld, since it may hold a password."""
+    """Format a store for a message. An address with a user name is withheld: it may hold a password."""
     description = f"{store} at {endpoint}" if endpoint else store
     is_folder = store.startswith(("/", "file://"))
     return "another store" if "@" in description and not is_folder else description

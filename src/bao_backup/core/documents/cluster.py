@@ -33,12 +33,12 @@ from bao_backup.core.server.auth_methods import AuthMethod, Proof
 
 __all__ = ["OpenBaoCluster", "Problem", "parse_cluster"]
 
-#: That of our own CRDs, and of the documents that commands write.
+#: The API version of our own CRDs, and of the documents that commands write.
 API_VERSION = API_VERSIONS[0]
 CLUSTER_KIND = "OpenBaoCluster"
 #: The role that the existing operator creates with `selfInit.oidc`.
 OIDC_BACKUP_ROLE = "openbao-operator-backup"
-#: They go into the message of a condition.
+#: Limited because the warnings go into a condition's message.
 _MAX_ENCRYPTION_WARNINGS = 20
 
 
@@ -103,13 +103,13 @@ class ClusterSpec(DocumentPart, frozen=True, kw_only=True):
     ] = None
     replicas: Annotated[int, Meta(ge=1, le=99, description="Number of servers in the cluster.")] = 3
     paused: Annotated[bool, Meta(description="Pause all work for this cluster.")] = False
-    #: "Hardened" or "Development"; empty when it is not said
+    #: "Hardened" or "Development"; empty if unset.
     profile: str = ""
     network: NetworkSpec = NetworkSpec()
     self_init: SelfInit = SelfInit()
     restore: RestoreOptions = RestoreOptions()
     upgrade: Upgrade = Upgrade()
-    #: "Retain", "DeletePVCs" or "DeleteAll"; empty when it is not said
+    #: "Retain", "DeletePVCs" or "DeleteAll"; empty if unset.
     deletion_policy: str = ""
     #: The nonce of `status.breakGlass`, once an administrator has followed its steps.
     break_glass_ack: str = ""
@@ -131,7 +131,7 @@ class ClusterStatus(DocumentPart, frozen=True, kw_only=True):
     operation_lock: OperationLock | None = None
 
     def blue_green_text(self, name: str) -> str:
-        """A field of `blueGreen`. Empty if it is missing, or no text."""
+        """Return a string field of `blueGreen`, or "" if it is missing or has another type."""
         value = self.blue_green.get(name) if isinstance(self.blue_green, Mapping) else None
         return value.strip() if isinstance(value, str) else ""
 
@@ -144,9 +144,9 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
     metadata: Metadata
     spec: ClusterSpec = ClusterSpec()
     status: ClusterStatus = ClusterStatus()
-    #: What is valid, but probably a mistake. No field of the document: `parse_cluster` finds it.
+    #: Settings that are valid, but probably mistakes. Not a document field: `parse_cluster` sets it.
     warnings: tuple[Problem, ...] = ()
-    #: The paths of fields that are accepted, but have no effect. `parse_cluster` finds them, too.
+    #: The paths of fields that are accepted, but have no effect. Also set by `parse_cluster`.
     ignored: tuple[str, ...] = ()
 
     def faults(self) -> Iterable[tuple[str, str]]:
@@ -171,11 +171,12 @@ class OpenBaoCluster(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def login(self) -> Auth | None:
-        """The login, from `auth`, its short forms, or `selfInit.oidc`. None if there is none.
+        """The login, from `auth`, its shorthands, or `selfInit.oidc`. None if there is none.
 
         An empty audience means the manager's default.
         """
-        backup, oidc = self.spec.backup, self.spec.self_init.oidc
+        backup = self.spec.backup
+        oidc = self.spec.self_init.oidc
         if backup is None:
             return None
         auth = backup.auth
@@ -204,30 +205,34 @@ def parse_cluster(document: Mapping[str, object], *, strict: bool) -> OpenBaoClu
     cluster = read_document(OpenBaoCluster, document, strict_below)
     warnings = tuple(find_near_misses(OpenBaoCluster, document))
     if cluster.spec.backup is not None:
-        unencrypted = {problem.path: problem for problem in find_ignored_encryption(OpenBaoCluster, document)}
+        encryption_warnings = {
+            problem.path: problem for problem in find_ignored_encryption(OpenBaoCluster, document)
+        }
         warnings = (
-            *islice(unencrypted.values(), _MAX_ENCRYPTION_WARNINGS),
-            *(warning for warning in warnings if warning.path not in unencrypted),
+            *islice(encryption_warnings.values(), _MAX_ENCRYPTION_WARNINGS),
+            *(warning for warning in warnings if warning.path not in encryption_warnings),
             *find_short_ages(cluster.spec.backup),
         )
-    mistakes = {warning.path for warning in warnings}
+    warned_paths = {warning.path for warning in warnings}
     ignored = tuple(
-        path for path in ignored_in_cluster(document, cluster.spec.backup) if path not in mistakes
+        path for path in ignored_in_cluster(document, cluster.spec.backup) if path not in warned_paths
     )
     return with_status(replace(cluster, warnings=warnings, ignored=ignored), document.get("status"))
 
 
 def with_status(cluster: OpenBaoCluster, status: object) -> OpenBaoCluster:
-    """The document with this status. Unreadable parts of the status are ignored."""
+    """Return the document with this status. Malformed parts of the status are ignored."""
     return replace(cluster, status=_read_status(status))
 
 
 def _read_status(status: object) -> ClusterStatus:
     if not isinstance(status, Mapping):
         return ClusterStatus()
-    phase, lock = status.get("phase"), status.get("operationLock")
+    phase = status.get("phase")
+    lock = status.get("operationLock")
     restore = status.get("restore")
-    finished = isinstance(restore, Mapping) and restore.get("restartCompletedAt")  # it stays, as history
+    # A finished restore stays in the status, as history.
+    finished = isinstance(restore, Mapping) and restore.get("restartCompletedAt")
     return ClusterStatus(
         phase=phase if isinstance(phase, str) else "",
         upgrade=status.get("upgrade"),
@@ -239,11 +244,11 @@ def _read_status(status: object) -> ClusterStatus:
 
 
 def read_lock(lock: object) -> OperationLock:
-    """Read `status.operationLock`. An unreadable lock still belongs to somebody: its holder is unknown."""
+    """Parse `status.operationLock`. A malformed lock counts as held by an unknown holder."""
     try:
-        found = msgspec.convert(lock, OperationLock)
+        parsed = msgspec.convert(lock, OperationLock)
     except msgspec.ValidationError:
-        found = None
-    if found is None or not is_bounded(found):
+        parsed = None
+    if parsed is None or not is_bounded(parsed):
         return OperationLock(operation="unknown", holder="unknown", message="the lock has an unknown format")
-    return found
+    return parsed

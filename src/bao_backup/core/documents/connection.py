@@ -123,7 +123,7 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def endpoints(self) -> tuple[Endpoint, ...]:
-        """The addresses in their parts, each once.
+        """The parsed addresses, without duplicates.
 
         Raises ConfigurationError for an invalid address, and for plain HTTP that is not allowed.
         """
@@ -135,7 +135,11 @@ class ConnectionSpec(DocumentPart, frozen=True, kw_only=True):
         return warnings_about(self.addresses, allow_insecure=self.allow_insecure)
 
     def faults(self) -> Iterable[tuple[str, str]]:
-        """Also plain HTTP. The API server keeps such documents, so that their status can say why."""
+        """Yield rule violations, and a problem for plain HTTP that is not allowed.
+
+        The HTTP check is not a rule, so the API server accepts the document and its status can show why it is
+        invalid.
+        """
         yield from super().faults()
         if not self.allow_insecure and any(is_exposed(address) for address in self.addresses):
             yield "addresses", EXPECTED_HTTPS

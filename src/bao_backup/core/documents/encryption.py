@@ -1,9 +1,7 @@
-"""`encryption` of a target: the public keys that backups are encrypted to, in the age format.
+"""A target's `encryption`, and the parsing of recipients: the public keys for age encryption.
 
-Reads public keys from what people type: one key, a list on one line, or the text of a recipients file.
-
-An SSH key may end with a comment of any words. So every comment is searched for further keys.
-Nothing here repeats its input in an error: it may be a private key.
+Input is one key, a list on one line, or the text of a recipients file. An SSH key may end with a free-form
+comment, so every comment is searched for further keys. No error quotes the input: it may be a private key.
 """
 
 from __future__ import annotations
@@ -22,9 +20,10 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 MOST_RECIPIENTS = 16
 
-#: Without a document: so many keys, and so many characters of them, fit into a header that readers accept.
-MAX_KEYS, MAX_KEY_CHARACTERS = 256, 32 * 1024
-#: Whatever looks like a key, usable or not. The last form is the body of an SSH key of any other type.
+#: Limits for recipients given without a document. They keep the age header small enough for readers.
+MAX_KEYS = 256
+MAX_KEY_CHARACTERS = 32 * 1024
+#: Matches anything that looks like a key, valid or not. The last form is the body of any other SSH key type.
 _KEY = re.compile(
     r"ssh-(?:ed25519|rsa)\s+[A-Za-z0-9+/=]+|(?i:age1[a-z0-9]{20,})|AGE-(?:SECRET|PLUGIN)-\S+"
     r"|AAAA[A-Za-z0-9+/=]{30,}"
@@ -34,7 +33,10 @@ _HINT = 'age-keygen -y FILE prints the public key of an identity; for a recipien
 
 
 def parse_recipient(text: str) -> Any:
-    """The recipient for `pyrage`. Raises ValueError, which does not repeat the text: it may be private."""
+    """Parse a public key into a `pyrage` recipient.
+
+    Raises ValueError without quoting the text, which may be a private key.
+    """
     import pyrage  # noqa: PLC0415 - most runs start without it
 
     try:
@@ -75,30 +77,34 @@ class EncryptionSpec(DocumentPart, frozen=True, kw_only=True):
 
 
 class KeysOfLine(NamedTuple):
-    """The usable keys in one line, without comments, and why the rest of it is not used."""
+    """The valid keys in one line, without their comments."""
 
     keys: tuple[str, ...]
-    #: Empty: all of it is used.
+    #: Why part of the line was not used. Empty if all of it was.
     problem: str = ""
 
 
 @lru_cache(maxsize=256)
 def keys_of_line(line: str) -> KeysOfLine:
-    """Read a line of keys. Commas, semicolons and spaces separate them, and `#` begins a comment."""
+    """Parse a line of keys. Commas, semicolons and spaces separate them, and `#` begins a comment."""
     line, *comment = re.split(r"(?:^|\s)#", line, maxsplit=1)
     keys: list[str] = []
     problem = ""
     if comment and _KEY.search(comment[0]):
         problem = "expected no key after a #: list the key separately, or remove it"
-    in_comment, end = False, 0
-    for found in _KEY.finditer(line):
-        key = " ".join(found[0].split())
+    in_ssh_comment = False
+    previous_end = 0
+    for match in _KEY.finditer(line):
+        key = " ".join(match[0].split())
         if _is_usable(key):
             keys.append(key)
-        if key not in keys or (not in_comment and line[end : found.start()].strip(_SEPARATORS)):
+        text_before = line[previous_end : match.start()].strip(_SEPARATORS)
+        if key not in keys or (text_before and not in_ssh_comment):
             problem = check_recipient.expected
-        in_comment, end = key.startswith("ssh-"), found.end()
-    if not keys or (not in_comment and line[end:].strip(_SEPARATORS)):
+        in_ssh_comment = key.startswith("ssh-")
+        previous_end = match.end()
+    trailing_text = line[previous_end:].strip(_SEPARATORS)
+    if not keys or (trailing_text and not in_ssh_comment):
         problem = check_recipient.expected
     return KeysOfLine(tuple(keys), problem)
 
@@ -112,16 +118,20 @@ def _is_usable(key: str) -> bool:
 
 
 def first_key(entry: str) -> str:
-    """The key that a valid entry of a document begins with, without its comment."""
+    """Return the key at the start of a valid `recipients` entry, without its comment."""
     return " ".join(entry.split()[:2])
 
 
 def public_keys(entries: Iterable[str]) -> tuple[str, ...]:
-    """Each key in the valid entries of a document once, without comments: receipts are readable."""
+    """Return the distinct keys in valid `recipients` entries.
+
+    Comments are dropped, because the keys go into receipts, which are not encrypted.
+    """
     return tuple(dict.fromkeys(key for entry in entries for key in _keys_of_entry(entry)))
 
 
 def _keys_of_entry(entry: str) -> Iterator[str]:
+    """Yield the entry's leading key, then all keys on its line if it has a comment."""
     first = first_key(entry)
     yield first
     if first != entry:
@@ -129,20 +139,21 @@ def _keys_of_entry(entry: str) -> Iterator[str]:
 
 
 def read_recipients(texts: Iterable[str], source: str) -> tuple[str, ...]:
-    """Each key in the texts once. As in a recipients file, empty lines and lines of comments are skipped.
+    """Return the distinct keys in `texts`. Blank and comment lines are skipped, as in a recipients file.
 
-    `source` names the option, the variable or the argument. Raises ConfigurationError unless each text has a
-    key, and everything in it is used.
+    `source` names the option, variable or argument in errors. Raises ConfigurationError if a text has no key
+    or contains anything that is not used, or if there are too many keys.
     """
     keys: list[str] = []
     for text in texts:
         lines = [line for line in map(str.strip, text.removeprefix("\ufeff").splitlines()) if line]
-        for line in [line for line in lines if not line.startswith("#")] or [""]:
-            found = keys_of_line(line)
-            keys += found.keys
-            if found.problem:
-                which = "a recipient" if found.keys else f"recipient {len(keys) + 1}"
-                raise ConfigurationError(f"read {which} of {source}", found.problem, hint=_HINT)
+        key_lines = [line for line in lines if not line.startswith("#")]
+        for line in key_lines or [""]:  # parsing "" reports that the key is missing
+            parsed = keys_of_line(line)
+            keys += parsed.keys
+            if parsed.problem:
+                subject = "a recipient" if parsed.keys else f"recipient {len(keys) + 1}"
+                raise ConfigurationError(f"read {subject} of {source}", parsed.problem, hint=_HINT)
     unique = tuple(dict.fromkeys(keys))
     if len(unique) > MAX_KEYS or sum(map(len, unique)) > MAX_KEY_CHARACTERS:
         why = f"there are more than {MAX_KEYS} keys, or more than {MAX_KEY_CHARACTERS // 1024} KiB of keys"

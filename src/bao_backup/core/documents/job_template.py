@@ -25,14 +25,14 @@ ROLE_VARIABLES = ("AWS_ROLE_ARN", "AWS_WEB_IDENTITY_TOKEN_FILE")
 class UsedTarget(NamedTuple):
     """A target that the Job's pod reads, and perhaps writes."""
 
-    #: The name of its path in messages, e.g. "target.path".
+    #: The field that holds its path, for messages, e.g. "target.path".
     path: str
     target: Target
     writes: bool = True
 
 
 def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> Iterator[tuple[str, str]]:
-    """Check a template for a Job with these targets. Returns a path and the expected value for each problem.
+    """Validate a template for a Job with these targets. Yields (path, message) for each problem.
 
     Paths are relative to the field that holds `jobTemplate`.
     """
@@ -49,19 +49,27 @@ def template_problems(template: JobTemplate, targets: Sequence[UsedTarget]) -> I
 
 
 def template_for(template: JobTemplate, used: Sequence[Target], every: Sequence[Target]) -> JobTemplate:
-    """The template without the mounts that hold one of `every` target, but none that is `used`."""
+    """Return the template without the mounts, and their volumes, that only unused targets need."""
 
-    def holds(mount: Mapping[str, Any], targets: Sequence[Target]) -> bool:
-        return any(each.path and is_within(each.path, str(mount.get("mountPath"))) for each in targets)
+    def contains_any(mount: Mapping[str, Any], targets: Sequence[Target]) -> bool:
+        return any(target.path and is_within(target.path, str(mount.get("mountPath"))) for target in targets)
 
-    mounts = tuple(each for each in template.volume_mounts if holds(each, used) or not holds(each, every))
-    gone = {each.get("name") for each in template.volume_mounts} - {each.get("name") for each in mounts}
-    volumes = tuple(each for each in template.volumes if each.get("name") not in gone)
+    mounts = tuple(
+        mount
+        for mount in template.volume_mounts
+        if contains_any(mount, used) or not contains_any(mount, every)
+    )
+    all_names = {mount.get("name") for mount in template.volume_mounts}
+    removed_names = all_names - {mount.get("name") for mount in mounts}
+    volumes = tuple(volume for volume in template.volumes if volume.get("name") not in removed_names)
     return replace(template, volume_mounts=mounts, volumes=volumes)
 
 
 def account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[str, str]]:
-    """Check the target if the template names a ServiceAccount. Paths are relative to the target."""
+    """Yield a problem if the target has annotations for a ServiceAccount that the template supplies.
+
+    The path is relative to the target.
+    """
     identity = target.workload_identity
     if template.service_account_name and identity and identity.service_account_annotations:
         yield (
@@ -71,27 +79,27 @@ def account_problems(template: JobTemplate, target: Target) -> Iterator[tuple[st
 
 
 def _problems(template: JobTemplate, *, with_role: bool) -> Iterator[tuple[str, str]]:
-    for number, variable in enumerate(template.env):
+    for index, variable in enumerate(template.env):
         name = str(variable.get("name"))
-        is_own = name.startswith(OWN_VARIABLES) and name != VERBOSE
-        if is_own or (with_role and name in ROLE_VARIABLES):
+        is_reserved = name.startswith(OWN_VARIABLES) and name != VERBOSE
+        if is_reserved or (with_role and name in ROLE_VARIABLES):
             yield (
-                f"env[{number}].name",
+                f"env[{index}].name",
                 "expected a different name: this variable is reserved for the settings of the run",
             )
-    for number, volume in enumerate(template.volumes):
+    for index, volume in enumerate(template.volumes):
         if not _is_name(volume.get("name")):
-            yield f"volumes[{number}].name", f'expected a name that does not begin with "{OWN_VOLUME}"'
+            yield f"volumes[{index}].name", f'expected a name that does not begin with "{OWN_VOLUME}"'
         if "hostPath" in volume:
-            # People who may edit a cluster's document must not gain access to the nodes.
-            yield f"volumes[{number}].hostPath", "expected a different volume type: hostPath is not allowed"
-    names = {volume.get("name") for volume in template.volumes if _is_name(volume.get("name"))}
-    for number, mount in enumerate(template.volume_mounts):
-        if not _is_name(mount.get("name")) or mount["name"] not in names:
-            yield f"volumeMounts[{number}].name", "expected the name of one of jobTemplate.volumes"
+            # Users who may edit a cluster's document must not gain access to the nodes.
+            yield f"volumes[{index}].hostPath", "expected a different volume type: hostPath is not allowed"
+    volume_names = {volume.get("name") for volume in template.volumes if _is_name(volume.get("name"))}
+    for index, mount in enumerate(template.volume_mounts):
+        if not _is_name(mount.get("name")) or mount["name"] not in volume_names:
+            yield f"volumeMounts[{index}].name", "expected the name of one of jobTemplate.volumes"
         if not _is_free(mount.get("mountPath")):
             yield (
-                f"volumeMounts[{number}].mountPath",
+                f"volumeMounts[{index}].mountPath",
                 f"expected an absolute path outside {', '.join(OWN_FOLDERS)}, which the run uses",
             )
 
@@ -103,13 +111,14 @@ def _is_name(name: object) -> bool:
 def _is_free(path: object) -> bool:
     if not isinstance(path, str) or not path.startswith("/") or ".." in path.split("/"):
         return False
-    return not any(is_within(path, own) or is_within(own, path) for own in OWN_FOLDERS)
+    return not any(is_within(path, reserved) or is_within(reserved, path) for reserved in OWN_FOLDERS)
 
 
 def is_within(path: str, folder: str) -> bool:
     """Whether the absolute path is the folder or is inside it. Repeated slashes are ignored."""
-    parts, above = _parts(path), _parts(folder)
-    return parts[: len(above)] == above
+    path_segments = _parts(path)
+    folder_segments = _parts(folder)
+    return path_segments[: len(folder_segments)] == folder_segments
 
 
 def _parts(path: str) -> list[str]:
@@ -117,6 +126,7 @@ def _parts(path: str) -> list[str]:
 
 
 def _is_mounted(used: UsedTarget, template: JobTemplate) -> bool:
+    """Whether a mount contains the target's folder, and is writable if the Job writes there."""
     return any(
         str(mount.get("mountPath", "")).startswith("/")
         and is_within(used.target.path, str(mount["mountPath"]))

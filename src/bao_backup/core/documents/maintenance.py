@@ -1,4 +1,4 @@
-"""`spec.backup.scrub`, `prune`, `copy` and `restoreTest`: scheduled work beside the backups.
+"""Scheduled maintenance: `spec.backup.scrub`, `prune`, `copy` and `restoreTest`.
 
 `core.reconcile.backup.maintenance` decides when it starts.
 """
@@ -20,27 +20,35 @@ from bao_backup.core.verify.scrub import DEFAULT_EVERY_DAYS
 
 #: A PiB.
 _MOST_BYTES = 2**50
-#: Files in the Secret of `unseal`, by seal: the unseal keys, one a line or as `operator init` printed them;
-#: the key of a static seal; the URL of a transit key, a token for it, and the CA of its server; the key of a
-#: cloud's key service, and the service's private address.
-UNSEAL_KEYS, STATIC_KEY = "unseal-keys", "static-key"
-TRANSIT_URL, TRANSIT_TOKEN, TRANSIT_CA = "transit-url", "transit-token", "transit-ca"
-KMS_KEY, KMS_ENDPOINT = "kms-key", "kms-endpoint"
-#: `deploy/seccomp` has it. The kubelet looks for it in its folder `seccomp`.
+
+# The keys of the Secret in `restoreTest.unseal`.
+#: Shamir seal: the unseal keys, one per line or as `operator init` printed them.
+UNSEAL_KEYS = "unseal-keys"
+#: Static seal: its key.
+STATIC_KEY = "static-key"
+#: Transit seal: the URL of the key, a token for it, and the CA of its server.
+TRANSIT_URL = "transit-url"
+TRANSIT_TOKEN = "transit-token"  # noqa: S105 - a file name
+TRANSIT_CA = "transit-ca"
+#: Cloud KMS seal: the key, and the service's private endpoint.
+KMS_KEY = "kms-key"
+KMS_ENDPOINT = "kms-endpoint"
+
+#: Shipped in `deploy/seccomp`. The kubelet looks for it in its `seccomp` folder.
 DRILL_PROFILE = "bao-backup-drill.json"
 
 
 class _BySchedule(DocumentPart, frozen=True, kw_only=True):
-    """Work that is due by its schedule alone."""
+    """Base of the maintenance tasks that only run on a schedule."""
 
     @property
     def every_successful_backups(self) -> int:
-        """After how many backups it is due. 0: by its schedule."""
+        """The number of backups after which the task is due. Always 0: the schedule decides."""
         return 0
 
 
 class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
-    """Stored backups are read again in turn."""
+    """Settings of scrubs, which verify the stored backups in rotation."""
 
     schedule: Annotated[
         str,
@@ -58,12 +66,12 @@ class ScrubSpec(_BySchedule, frozen=True, kw_only=True):
 
     @property
     def valid_for(self) -> timedelta:
-        """How long one success speaks for the backups."""
+        """How long a successful scrub remains valid."""
         return timedelta(days=self.every_days)
 
 
 class PruneSpec(_BySchedule, frozen=True, kw_only=True):
-    """Another identity applies the retention, so that backups need no right to delete."""
+    """Settings of prune runs. They have their own credentials, so backups need no delete permission."""
 
     schedule: Annotated[
         str,
@@ -76,12 +84,12 @@ class PruneSpec(_BySchedule, frozen=True, kw_only=True):
 
     @property
     def valid_for(self) -> timedelta:
-        """How long one success is valid. A late prune only costs space."""
+        """How long a successful prune remains valid: practically forever, as a late one only costs space."""
         return timedelta(days=36500)
 
 
 class CopySpec(_BySchedule, frozen=True, kw_only=True):
-    """Good backups are copied into a second target."""
+    """Settings for copying good backups to a secondary target."""
 
     schedule: Annotated[
         str,
@@ -102,7 +110,7 @@ class CopySpec(_BySchedule, frozen=True, kw_only=True):
 
     @property
     def valid_for(self) -> None:
-        """How long one success speaks for the backups: by the schedule."""
+        """None: the schedule determines how long a successful copy remains valid."""
         return
 
 
@@ -125,7 +133,7 @@ class Canary(DocumentPart, frozen=True, kw_only=True):
             description="Path of the secret, including its namespace and engine.",
         ),
     ]
-    #: As `core.drill.canary.secret_digest` makes it; empty where any value will do.
+    #: As computed by `core.drill.canary.secret_digest`. Empty: any value is accepted.
     sha256: Annotated[
         str,
         Meta(
@@ -136,7 +144,7 @@ class Canary(DocumentPart, frozen=True, kw_only=True):
 
 
 class DrillServer(DocumentPart, frozen=True, kw_only=True):
-    """The program that a drill starts: a file of this machine, or on Kubernetes a file of an image."""
+    """The server that a drill starts: a local binary, or on Kubernetes an image."""
 
     binary: Annotated[
         str,
@@ -175,7 +183,7 @@ class DrillUnseal(DocumentPart, frozen=True, kw_only=True):
 
 
 class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fields=False):
-    """Restore drills: `bao-backup drill` by a schedule. The existing operator has further fields here."""
+    """Settings of scheduled drills. The OpenBao operator has additional fields here."""
 
     rules: ClassVar[tuple[Rule, ...]] = (
         Rule(
@@ -232,5 +240,5 @@ class RestoreTestSpec(DocumentPart, frozen=True, kw_only=True, forbid_unknown_fi
 
     @property
     def valid_for(self) -> timedelta:
-        """How long one success speaks for the backups."""
+        """How long a successful drill remains valid."""
         return timedelta(days=self.valid_days)

@@ -1,11 +1,11 @@
-"""`spec.backup.target.s3`, `gcs` and `azure`: options that only one provider has.
+"""A target's provider options (`s3`, `gcs`, `azure`), and the rules for tags, metadata and storage class.
 
-Rules for a target's object options: tags, metadata and storage class.
+Each limit is that of the strictest store with the option, so that documents are portable between stores:
 
-The limits are those of the strictest store that has the option, so that a document moves from one to another:
-ten tags with keys of 128 and values of 256 characters (Amazon S3 User Guide, "Categorizing your objects using
-tags"; Azure Storage, "Set Blob Tags"), 2 KiB of metadata in ASCII (Amazon S3 User Guide, "Working with object
-metadata") whose names are identifiers (Azure Storage, "Setting and retrieving properties and metadata").
+- Ten tags, with keys of 128 and values of 256 characters (Amazon S3 User Guide, "Categorizing your objects
+  using tags"; Azure Storage, "Set Blob Tags").
+- 2 KiB of ASCII metadata (Amazon S3 User Guide, "Working with object metadata"), whose names are identifiers
+  (Azure Storage, "Setting and retrieving properties and metadata").
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ from bao_backup.core.documents.schema.rules import (
 )
 from bao_backup.core.storage.providers import Provider
 
-#: The reasons for refusing these options.
+#: The messages for unsupported options.
 NO_CUSTOMER_KEYS = (
     "expected AES256, aws:kms or aws:kms:dsse: SSE-C is not supported, because every command that lists, "
     "verifies or restores would need the key, and losing the key would lose the backups"
@@ -87,7 +87,7 @@ READ_AT_ONCE = "expected a class with immediate access: receipts, verify and res
 
 
 def in_archive(provider: Provider) -> OneOf:
-    """Whether `storageClass` is one of the provider's archive classes, which do not allow immediate reads."""
+    """Return the condition that `storageClass` is an archive class, which has no immediate access."""
     return OneOf("storageClass", tuple(sorted(provider.facts.archive_classes)))
 
 
@@ -97,7 +97,7 @@ class Encryption(StrEnum):
     AES256 = "AES256"
     KMS = "aws:kms"
     KMS_DSSE = "aws:kms:dsse"
-    #: Recognised, but refused: see `S3Options.faults`.
+    #: Recognised, but rejected: see `S3Options.rules`.
     CUSTOMER = "SSE-C"
 
 

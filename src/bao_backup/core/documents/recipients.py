@@ -1,7 +1,7 @@
-"""Decides whom the snapshots that are written into a target are encrypted to.
+"""Resolves the recipients that a target's snapshots are encrypted to.
 
-Every target gets its recipients here before anything is written: those of a document when it is read, and one
-that a URL names when it is opened. `flows/transfer/writer.py` carries the decision out.
+Every target passes through here before anything is written: a document's targets when it is parsed, and a
+target given by URL when it is opened. `flows/transfer/writer.py` applies the result.
 """
 
 from __future__ import annotations
@@ -15,29 +15,36 @@ from bao_backup.core.documents.target import Target
 
 
 def with_recipients(target: Target, origin: Target, described: Iterable[Target] = ()) -> Target:
-    """The target with the recipients of everything that is written there.
+    """Return the target with its effective recipients.
 
-    Its own recipients count first, then those that a document gives the same place, then those of `origin`.
+    In order of precedence: its own, those of a configured target at the same location, those of `origin`.
 
     Args:
         target: where snapshots go.
         origin: where they come from: the primary target, or the source of a copy.
-        described: the targets of the document, if a URL names `target`.
+        configured: the targets of the document, if `target` was given by URL.
     """
     if target.recipients:
         return target
-    same = (other for other in described if other.recipients and _may_be_one_place(target, other))
-    return replace(target, encryption=next(same, origin).encryption)
+    at_same_location = (other for other in described if other.recipients and _may_be_one_place(target, other))
+    return replace(target, encryption=next(at_same_location, origin).encryption)
 
 
 def _may_be_one_place(one: Target, other: Target) -> bool:
-    """Whether both may name one bucket or folder. A URL may leave the endpoint to the environment."""
+    """Whether both may be the same bucket or folder. A URL may leave the endpoint to the environment."""
     if one.provider is not other.provider:
         return False
     if not one.provider.facts.remote:
         return _folder(one) == _folder(other) or normpath(one.path) == normpath(other.path)
-    services = ((one.endpoint.rstrip("/"), other.endpoint.rstrip("/")), (one.account, other.account))
-    return one.bucket == other.bucket and all(a == b or not a or not b for a, b in services)
+    return (
+        one.bucket == other.bucket
+        and _equal_or_unset(one.endpoint.rstrip("/"), other.endpoint.rstrip("/"))
+        and _equal_or_unset(one.account, other.account)
+    )
+
+
+def _equal_or_unset(first: str, second: str) -> bool:
+    return first == second or not first or not second
 
 
 def _folder(target: Target) -> str:

@@ -1,10 +1,8 @@
-"""The document `OpenBaoRestore`: one restore of one backup into one cluster.
+"""The document `OpenBaoRestore`, its status, and the choice of its source and safety backup targets.
 
-Field for field compatible with the existing OpenBao operator's, with the additions of its later
-versions that mean something here; `source.latest`, `source.before`, `initialize`, `safetyBackup`,
-`auth`, `activeDeadlineSeconds` and `jobTemplate` are our own.
-
-Which target an OpenBaoRestore reads, and which one takes its safety backup.
+A document describes one restore of one backup into one cluster. Its fields are compatible with the OpenBao
+operator's, including those of later versions that apply here. `source.latest`, `source.before`, `initialize`,
+`safetyBackup`, `auth`, `activeDeadlineSeconds` and `jobTemplate` are our additions.
 """
 
 from __future__ import annotations
@@ -158,7 +156,7 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def takes_safety_backup(self) -> bool:
-        """Whether the present data is backed up first. An empty server has none."""
+        """Whether the current data is backed up first. An empty server has none."""
         return self.safety_backup and not self.initialize
 
     @property
@@ -172,7 +170,10 @@ class RestoreSpec(DocumentPart, frozen=True, kw_only=True):
         return self.token_secret_ref.name if self.token_secret_ref else ""
 
     def faults(self) -> Iterable[tuple[str, str]]:
-        """Refuse `clusterTemplate`. The CRD accepts it, since the existing operator may support it."""
+        """Yield rule violations, and reject `clusterTemplate`.
+
+        The CRD accepts that field, because the OpenBao operator may support it.
+        """
         yield from super().faults()
         if self.cluster_template is not None:
             # Ignoring this field would overwrite the cluster that it should protect.
@@ -225,8 +226,8 @@ class RestoreStatus(Value, frozen=True, kw_only=True):
     conditions: tuple[Condition, ...] = ()
 
     def condition(self, type_: str) -> Condition | None:
-        """The condition of this type, or None."""
-        return next((c for c in self.conditions if c.type == type_), None)
+        """Return the condition of this type, or None."""
+        return next((condition for condition in self.conditions if condition.type == type_), None)
 
 
 class OpenBaoRestore(DocumentPart, frozen=True, kw_only=True):
@@ -237,7 +238,7 @@ class OpenBaoRestore(DocumentPart, frozen=True, kw_only=True):
     metadata: Metadata
     spec: RestoreSpec
     status: RestoreStatus = RestoreStatus()
-    #: The paths of fields that are accepted, but have no effect. `parse_restore` finds them.
+    #: The paths of fields that are accepted, but have no effect. Set by `parse_restore`.
     ignored: tuple[str, ...] = ()
 
     def faults(self) -> Iterable[tuple[str, str]]:
@@ -269,20 +270,21 @@ def parse_restore(document: Mapping[str, object], *, strict: bool) -> OpenBaoRes
 
 
 def cluster_under_restore(document: Mapping[str, object]) -> str:
-    """The name of the cluster that an unfinished restore overwrites. Empty for a restore that cannot run.
+    """Return the name of the cluster that a restore document overwrites, or "" if it can no longer run.
 
     Also reads invalid documents and those of later versions, since another manager may execute them.
     """
-    spec, metadata = document.get("spec"), document.get("metadata")
+    spec = document.get("spec")
+    metadata = document.get("metadata")
     cluster = spec.get("cluster") if isinstance(spec, Mapping) else None
-    leaving = isinstance(metadata, Mapping) and bool(metadata.get("deletionTimestamp"))
+    is_deleting = isinstance(metadata, Mapping) and bool(metadata.get("deletionTimestamp"))
     status = document.get("status")
     phase = read_restore_status(status).phase
-    # The OpenBao operator's restores stay Unknown for good, also once an administrator has released them.
+    # The OpenBao operator's restores stay Unknown forever, even after an administrator has released them.
     disposition = status.get("administratorDisposition") if isinstance(status, Mapping) else None
-    released = phase is RestorePhase.UNKNOWN and disposition in ("Resume", "Abandon")
-    over = phase in FINAL_PHASES or released or never_begins(phase, leaving=leaving)
-    return cluster if isinstance(cluster, str) and not over else ""
+    is_released = phase is RestorePhase.UNKNOWN and disposition in ("Resume", "Abandon")
+    has_ended = phase in FINAL_PHASES or is_released or never_begins(phase, leaving=is_deleting)
+    return cluster if isinstance(cluster, str) and not has_ended else ""
 
 
 def never_begins(phase: RestorePhase, *, leaving: bool) -> bool:
@@ -291,29 +293,32 @@ def never_begins(phase: RestorePhase, *, leaving: bool) -> bool:
 
 
 def read_restore_status(status: object) -> RestoreStatus:
-    """Read the status. An unreadable status counts as unfinished, unless its phase is final."""
+    """Parse a restore's status. A malformed one counts as unfinished, unless its phase is final."""
     if not isinstance(status, Mapping):
         return RestoreStatus()
-    given = {name: value for name, value in status.items() if value is not None and is_bounded(value)}
+    fields = {name: value for name, value in status.items() if value is not None and is_bounded(value)}
     try:
-        return msgspec.convert(given, RestoreStatus)
+        return msgspec.convert(fields, RestoreStatus)
     except msgspec.ValidationError:
-        phase = next((each for each in RestorePhase if each == given.get("phase")), RestorePhase.UNKNOWN)
+        phase = next(
+            (member for member in RestorePhase if member == fields.get("phase")), RestorePhase.UNKNOWN
+        )
         return RestoreStatus(phase=phase)
 
 
 def source_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, supplier: str = "") -> Target | None:
-    """The target with the backup: the restore's own, or else that of the cluster's backups.
+    """Return the target that a restore reads: its own `source.target`, or else one of the cluster's.
 
-    `supplier` names the cluster's target in which the run found the backup.
+    `reported_name` is the cluster's target in which the run found the backup.
     """
     return restore.spec.source.target or _target_of_cluster(restore, cluster, supplier)
 
 
 def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, holder: str = "") -> Target | None:
-    """The target for the safety backup: that of the cluster's backups, or else the source. May be None.
+    """Return the target for the safety backup: one of the cluster's, or else the restore's source.
 
-    `holder` names the cluster's target that took it, as the run reported.
+    Returns None if no safety backup is taken, or there is no target. `reported_name` is the cluster's target
+    in which the run stored the safety backup.
     """
     if not restore.spec.takes_safety_backup:
         return None
@@ -321,5 +326,7 @@ def safety_target(restore: OpenBaoRestore, cluster: OpenBaoCluster, holder: str 
 
 
 def _target_of_cluster(restore: OpenBaoRestore, cluster: OpenBaoCluster, name: str = "") -> Target | None:
-    backup, name = cluster.spec.backup, name or restore.spec.source.target_name or PRIMARY
+    """Return the cluster's target `name`, which defaults to `source.targetName`, then to the primary."""
+    backup = cluster.spec.backup
+    name = name or restore.spec.source.target_name or PRIMARY
     return backup.at(name).target if backup and name in backup.target_names else None

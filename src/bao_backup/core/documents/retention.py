@@ -44,7 +44,7 @@ class ClassRetention(DocumentPart, frozen=True, kw_only=True):
     ] = 1
 
     def policy_fields(self) -> dict[str, Any]:
-        """The fields of `ClassPolicy`."""
+        """Return these settings as keyword arguments for `ClassPolicy`."""
         fields = {name: getattr(self, name) for name in ClassRetention.__struct_fields__}
         return fields | {"max_age": parse_duration(self.max_age) if self.max_age else None}
 
@@ -70,9 +70,9 @@ class RetentionSpec(ClassRetention, frozen=True, kw_only=True):
     ] = EVIDENCE_DAYS
 
     def policy(self, time_zone: str = "UTC") -> RetentionPolicy:
-        """The policy for `plan_retention`. Days and weeks are those of `time_zone`."""
-        named = (
+        """Build the policy for `plan_retention`. Days and weeks are counted in `time_zone`."""
+        pre_upgrade = (
             ClassPolicy(**self.pre_upgrade.policy_fields(), time_zone=time_zone) if self.pre_upgrade else None
         )
         fields = self.policy_fields() | {"time_zone": time_zone, "count_adopted": self.count_adopted}
-        return RetentionPolicy(pre_upgrade=named, evidence_days=self.evidence_days, **fields)
+        return RetentionPolicy(pre_upgrade=pre_upgrade, evidence_days=self.evidence_days, **fields)

@@ -1,4 +1,4 @@
-"""`spec.backup.secondaryTargets`: further targets, each with its own retention."""
+"""`spec.backup.secondaryTargets`: additional targets, each with its own retention."""
 
 from __future__ import annotations
 
@@ -18,9 +18,10 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.storage.providers import Provider
 
 #: The names of `spec.backup.target` and of `spec.backup.copy`.
-PRIMARY, COPY = "primary", "copy"
+PRIMARY = "primary"
+COPY = "copy"
 MOST_SECONDARY = 4
-#: The fields that say where a target's backups are.
+#: The fields that determine a target's location.
 PLACE = dict.fromkeys(["provider", *(field for provider in Provider for field in provider.facts.place)])
 
 check_target_name = TextRule(
@@ -71,34 +72,39 @@ class SecondaryTarget(DocumentPart, frozen=True, kw_only=True):
 def clashes(
     primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
 ) -> Iterator[tuple[str, str]]:
-    """The field and the expected value, for each secondary target with another's name or place."""
+    """Yield (field, message) for each duplicate name or location, and each differing path prefix."""
     names = {PRIMARY, COPY} if copy else {PRIMARY}
-    places = [_place(each) for each in (primary, copy.target if copy else None) if each]
-    for number, each in enumerate(secondaries):
-        field = f"secondaryTargets[{number}]"
-        if not each or not each.target:  # it is wrong, which is reported already
+    locations = [_place(target) for target in (primary, copy.target if copy else None) if target]
+    for index, secondary in enumerate(secondaries):
+        field = f"secondaryTargets[{index}]"
+        if not secondary or not secondary.target:  # invalid, and already reported
             continue
-        if each.name in names:
+        if secondary.name in names:
             yield f"{field}.name", f"expected a unique name; already in use: {', '.join(sorted(names))}"
-        if _place(each.target) in places:
+        if _place(secondary.target) in locations:
             yield f"{field}.target", "expected a bucket or folder that no other target uses"
-        if primary and each.target.path_prefix.strip("/") not in {"", primary.path_prefix.strip("/")}:
+        if primary and secondary.target.path_prefix.strip("/") not in {"", primary.path_prefix.strip("/")}:
             yield (
                 f"{field}.target.pathPrefix",
                 "expected the primary target's prefix, or no value: copies keep their keys",
             )
-        names.add(each.name or PRIMARY)
-        places.append(_place(each.target))
+        names.add(secondary.name or PRIMARY)
+        locations.append(_place(secondary.target))
 
 
 def encryption_faults(
     primary: Target | None, copy: CopySpec | None, secondaries: Sequence[SecondaryTarget]
 ) -> Iterator[tuple[str, str]]:
-    """The same for each target whose copies would need a private key."""
+    """Yield (field, message) for each target whose recipients differ from the primary target's."""
     if primary is None or not primary.recipients:
         return
-    others = [(f"secondaryTargets[{n}]", each.target) for n, each in enumerate(secondaries) if each]
-    for field, target in (*others, ("copy", copy.target if copy else None)):
+    targets: list[tuple[str, Target | None]] = [
+        (f"secondaryTargets[{index}]", secondary.target)
+        for index, secondary in enumerate(secondaries)
+        if secondary
+    ]
+    targets.append(("copy", copy.target if copy else None))
+    for field, target in targets:
         if target and target.recipients and not _same_recipients(target, primary):
             why = (
                 "encrypted backups are copied byte for byte, and changing their recipients would need a "
@@ -108,12 +114,19 @@ def encryption_faults(
 
 
 def _same_recipients(one: Target, other: Target) -> bool:
-    """Whether both have the same keys. A key in the comment of another one makes no document invalid."""
-    entries = (target.encryption.recipients if target.encryption else () for target in (one, other))
-    listed, listed_there = (set(map(first_key, texts)) for texts in entries)
-    return listed == listed_there or set(one.recipients) == set(other.recipients)
+    """Whether both have the same recipients, either with or without the keys inside SSH comments.
+
+    A key in another key's comment must not invalidate a document.
+    """
+    return _leading_keys(one) == _leading_keys(other) or set(one.recipients) == set(other.recipients)
+
+
+def _leading_keys(target: Target) -> set[str]:
+    """Return the first key of each `recipients` entry."""
+    entries = target.encryption.recipients if target.encryption else ()
+    return set(map(first_key, entries))
 
 
 def _place(target: Target) -> tuple[str, ...]:
     parts = attrgetter("provider", "endpoint", "bucket", "path", "account")(target)
-    return tuple(str(each).rstrip("/") for each in parts)
+    return tuple(str(part).rstrip("/") for part in parts)

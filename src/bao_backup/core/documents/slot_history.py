@@ -1,8 +1,8 @@
-"""`status.backup.history`: how the last slots ended.
+"""`status.backup.history`: the outcomes of the most recent slots.
 
-It is one short text, because a manager holds 10,000 of them and people read the status around it. Spaces
-separate its entries, the oldest first. Each is `SLOT:STATE:COUNT:SIZE:MILLISECONDS`, with the slot in Unix
-seconds.
+The history is one compact string, because a manager holds 10,000 of them and users read the status that
+contains it. Entries are separated by spaces, oldest first. Each is `SLOT:STATE:COUNT:SIZE:MILLISECONDS`, with
+the slot in Unix seconds.
 """
 
 from __future__ import annotations
@@ -40,23 +40,28 @@ _ENTRY = re.compile(rf"(\d{{1,11}}):({'|'.join(SlotState)}):(\d{{1,9}}):(\d{{1,1
 
 
 def read_history(history: str) -> list[PastSlot]:
-    """The slots, oldest first. Entries that this version cannot read are left out."""
-    found = filter(None, map(_ENTRY.fullmatch, history.split()[-KEPT_SLOTS:]))
-    return [
-        PastSlot(
-            datetime.fromtimestamp(int(slot), UTC),
-            SlotState(state),
-            int(n),
-            int(size),
-            int(ms) * _MILLISECOND,
+    """Parse a history into its slots, oldest first. Unrecognised entries are skipped."""
+    past_slots = []
+    for entry in history.split()[-KEPT_SLOTS:]:
+        match = _ENTRY.fullmatch(entry)
+        if match is None:
+            continue
+        timestamp, state, count, size, milliseconds = match.groups()
+        past_slots.append(
+            PastSlot(
+                datetime.fromtimestamp(int(timestamp), UTC),
+                SlotState(state),
+                int(count),
+                int(size),
+                int(milliseconds) * _MILLISECOND,
+            )
         )
-        for slot, state, n, size, ms in (each.groups() for each in found)
-    ]
+    return past_slots
 
 
 def with_slot(history: str, past: PastSlot) -> str:
-    """The history with this slot at its end. A retry replaces the slot's earlier entry."""
-    slot = f"{int(past.slot.timestamp())}:"
-    entry = f"{slot}{past.state}:{past.slots}:{max(past.size, 0)}:{max(past.duration // _MILLISECOND, 0)}"
-    others = [each for each in history.split() if not each.startswith(slot)]
+    """Return the history with this slot appended. A retry replaces the slot's earlier entry."""
+    prefix = f"{int(past.slot.timestamp())}:"
+    entry = f"{prefix}{past.state}:{past.slots}:{max(past.size, 0)}:{max(past.duration // _MILLISECOND, 0)}"
+    others = [other for other in history.split() if not other.startswith(prefix)]
     return " ".join([*others, entry][-KEPT_SLOTS:])

@@ -1,4 +1,4 @@
-"""`status.backup` and `status.operationLock`: the memory of the manager, and its report to people.
+"""`status.backup` and `status.operationLock`: the manager's saved state, which users also read.
 
 Field names are the existing operator's where it has them; ours are optional additions.
 """
@@ -45,11 +45,11 @@ class SuccessfulBackup(Value, frozen=True, kw_only=True):
     key: str
     size: int
     sha256: str
-    #: in words, e.g. "1m12s"
+    #: Formatted, e.g. "1m12s".
     duration: str
     raft_index: int
     trigger: Trigger
-    #: The folder that the target was; empty for a bucket.
+    #: The target's folder at the time; empty for a bucket.
     folder: str = ""
     #: The fallback target that has it; empty for the primary one.
     target: str = ""
@@ -73,7 +73,8 @@ class StartRun(Value, frozen=True, kw_only=True):
     slot: Moment
     trigger: Trigger
     number: int = 1
-    #: A backup that the target has. If the target is empty, its disk is not mounted. Empty: none is known.
+    #: An earlier backup in the target, if one is known. An empty target then means that its disk is not
+    #: mounted.
     earlier: str = ""
     #: The fallback target that it writes to; empty for the primary one.
     target: str = ""
@@ -90,7 +91,7 @@ class Attempt(StartRun, frozen=True, kw_only=True):
     """The run for a slot: the current one, one that waits for a retry, or the last one."""
 
     accepted: Moment
-    #: The folder that the target is; empty for a bucket.
+    #: The target's folder; empty for a bucket.
     folder: str = ""
     #: Whether `consecutiveFailures` includes the failure of this slot.
     counted: bool = False
@@ -104,12 +105,12 @@ class Attempt(StartRun, frozen=True, kw_only=True):
 
     @property
     def under_way(self) -> bool:
-        """Whether a run was started and its end is not in the status yet."""
+        """Whether a run has started and its result is not in the status yet."""
         return not self.settled and self.retry_at is None
 
     @property
     def start_message(self) -> str:
-        """The text of the event BackupStarted. A restarted manager, also a newer one, looks for it."""
+        """The message of the BackupStarted event. Keep it stable: a restarted manager searches for it."""
         return f"{self.name}, into {self.key}"
 
 
@@ -170,7 +171,7 @@ class FinishedUpkeep(Value, frozen=True, kw_only=True):
     outcome: str
     reason: str = ""
     message: str = ""
-    #: The backup that it was about, and its digest as "sha256:<hex>".
+    #: The backup that the run worked on, and its digest as "sha256:<hex>".
     key: str = ""
     digest: str = ""
 
@@ -185,7 +186,7 @@ class UpkeepStatus(Value, frozen=True, kw_only=True):
     last_scheduled_at: Moment | None = None
     #: `successfulBackups` when the last run was started.
     last_backup_count: int = 0
-    #: Whether it has failed, and runs again before its next slot.
+    #: Whether the run failed, and is retried before its next slot.
     repeat_due: bool = False
     schedule: ObservedSchedule | None = None
 
@@ -231,7 +232,7 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     #: An accepted request whose annotation (or database entry) is still there.
     accepted_trigger: str = ""
     attempt: Attempt | None = None
-    #: The failed attempt of a slot, whose retry waits for the end of the present manual run.
+    #: The failed attempt of a slot, whose retry waits for the current manual run to finish.
     deferred: Attempt | None = None
     waiting: WaitingSlot | None = None
     schedule: ObservedSchedule | None = None
@@ -244,7 +245,7 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     secondary_targets: tuple[TargetStatus, ...] = ()
     #: The last backup in the primary target, while newer ones are in a fallback target.
     last_primary_backup: SuccessfulBackup | None = None
-    #: When every byte of a stored backup was last read and was right, and when a drill last passed.
+    #: When a stored backup was last verified in full, and when a drill last passed.
     last_verified_time: Moment | None = None
     last_drill_time: Moment | None = None
     #: The store of the last backup, and how many backups the cluster's folder had then.
@@ -252,9 +253,9 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     stored_backups: int = 0
     #: The targets that are known to hold backups.
     holdings: tuple[KnownHoldings, ...] = ()
-    #: When a manager first saw `spec.backup`. Work that never succeeded is expected from then on.
+    #: When a manager first saw `spec.backup`. Deadlines of work that never succeeded count from here.
     first_seen: Moment | None = None
-    #: When the credentials end that the last good run used.
+    #: The expiry of each credential that the last successful run used.
     expiries: tuple[Expiry, ...] = ()
     #: How the last slots ended, in the form of `core.documents.slot_history`.
     history: str = ""
@@ -265,19 +266,22 @@ class BackupStatus(Value, frozen=True, kw_only=True):
     observed_generation: int = 0
 
     def condition(self, type_: str) -> Condition | None:
-        """The condition of this type, or None."""
-        return next((c for c in self.conditions if c.type == type_), None)
+        """Return the condition of this type, or None."""
+        return next((condition for condition in self.conditions if condition.type == type_), None)
 
 
 def with_condition(status: BackupStatus, new: Condition) -> BackupStatus:
-    """The status with this condition. The transition time only changes with the condition's status."""
+    """Return the status with this condition added or replaced. See `merge_condition`."""
     return replace(status, conditions=conditions_with(status.conditions, new))
 
 
 def conditions_with(conditions: tuple[Condition, ...], new: Condition) -> tuple[Condition, ...]:
-    """The conditions with this one. The transition time only changes with the condition's status."""
-    old = next((c for c in conditions if c.type == new.type), None)
+    """Return the conditions, sorted by type, with `new` added or replacing the one of its type.
+
+    The transition time is preserved unless the condition's status changes.
+    """
+    old = next((condition for condition in conditions if condition.type == new.type), None)
     if old is not None and old.status == new.status:
         new = replace(new, last_transition_time=old.last_transition_time)
-    others = (c for c in conditions if c.type != new.type)
-    return tuple(sorted((*others, new), key=lambda c: c.type))
+    others = (condition for condition in conditions if condition.type != new.type)
+    return tuple(sorted((*others, new), key=lambda condition: condition.type))

@@ -43,12 +43,12 @@ from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 from bao_backup.core.storage.settings import LEAST_BANDWIDTH, LockMode
 
 MIB = 1024 * 1024
-#: The warning of runs and managers about `insecureSkipVerify`.
+#: The warning that runs and managers report for `insecureSkipVerify`.
 NOT_VERIFIED = (
     "the store's certificate is not verified (spec.backup.target.insecureSkipVerify), so anyone on the "
     "network path can read and change backups; add the store's CA to its credentials as caCert"
 )
-#: The same about `allowInsecure`.
+#: The warning for `allowInsecure`.
 IN_CLEAR = (
     "the connection to the store uses plain HTTP (spec.backup.target.allowInsecure), so anyone on the "
     "network path can read its credentials and change backups; use https"
@@ -101,14 +101,14 @@ _TWICE = "expected either {0} or its alias s3.{0}, not both"
 
 
 def _rules_of(provider: Provider) -> Iterator[Rule]:
-    """Rules for the options that only this provider has, and for those that it lacks."""
-    chosen = OneOf("provider", (provider,))
+    """Yield the rules for options that are exclusive to this provider, or that it does not support."""
+    is_provider = OneOf("provider", (provider,))
     for field in provider.facts.own_fields:
-        yield only_if(field, chosen, f"expected only with provider {provider}")
+        yield only_if(field, is_provider, f"expected only with provider {provider}")
     for field, why in provider.facts.lacks.items():
-        yield only_if(field, ~chosen, f"expected no value with provider {provider}: {why}")
+        yield only_if(field, ~is_provider, f"expected no value with provider {provider}: {why}")
     if provider.facts.archive_classes:
-        yield Rule("storageClass", ~chosen | ~in_archive(provider), READ_AT_ONCE)
+        yield Rule("storageClass", ~is_provider | ~in_archive(provider), READ_AT_ONCE)
 
 
 _RULES_OF_PROVIDERS = tuple(rule for provider in Provider for rule in _rules_of(provider))
@@ -226,16 +226,17 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     ] = None
 
     def faults(self) -> Iterable[tuple[str, str]]:
-        """Also an endpoint that ends with the bucket: backups would go to `bucket/bucket`.
+        """Yield rule violations, and problems with an endpoint that uses plain HTTP or ends with the bucket.
 
-        And one with plain HTTP. The API server keeps such documents, so that their status can say why.
+        With the bucket in the endpoint, backups would go to `bucket/bucket`. These checks are not rules, so
+        the API server accepts the document and its status can show why it is invalid.
         """
         yield from super().faults()
         if self.endpoint and is_exposed(self.endpoint) and not self.allow_insecure:
             yield "endpoint", EXPECTED_HTTPS_TARGET
-        last = urlsplit(self.endpoint).path.strip("/").rpartition("/")[2]
-        if last and last in {self.bucket, self.azure.container if self.azure else ""}:
-            yield "endpoint", f"expected the service URL without the bucket name at the end (/{last})"
+        last_segment = urlsplit(self.endpoint).path.strip("/").rpartition("/")[2]
+        if last_segment and last_segment in {self.bucket, self.azure.container if self.azure else ""}:
+            yield "endpoint", f"expected the service URL without the bucket name at the end (/{last_segment})"
 
     @property
     def credentials_secret(self) -> str:
@@ -248,7 +249,7 @@ class Target(DocumentPart, frozen=True, kw_only=True):
         return public_keys(self.encryption.recipients) if self.encryption else ()
 
     def encrypting_to(self, recipients: tuple[str, ...]) -> Self:
-        """The target with these recipients. Without any, it stays as it is."""
+        """Return the target with these recipients, or unchanged if `recipients` is empty."""
         return replace(self, encryption=EncryptionSpec(recipients=recipients)) if recipients else self
 
     @property
@@ -258,11 +259,11 @@ class Target(DocumentPart, frozen=True, kw_only=True):
 
     @property
     def lock_days(self) -> int:
-        """For how many days each object is locked. 0: not at all."""
+        """The number of days for which each object is locked. 0: no lock."""
         return self.object_lock.days if self.object_lock else 0
 
     def locked_until(self, uploaded: datetime) -> datetime:
-        """The end of the lock of an object whose upload began at this moment. Stores take whole seconds."""
+        """Return when the lock of an object expires, given its upload's start. Stores take whole seconds."""
         return uploaded.replace(microsecond=0) + timedelta(days=self.lock_days)
 
     @property
@@ -275,23 +276,32 @@ class Target(DocumentPart, frozen=True, kw_only=True):
     @property
     def warnings(self) -> tuple[str, ...]:
         """Warnings to report with every run."""
-        in_clear = self.allow_insecure and is_exposed(self.endpoint)
-        return (NOT_VERIFIED,) * self.insecure_skip_verify + (IN_CLEAR,) * in_clear
+        warnings = []
+        if self.insecure_skip_verify:
+            warnings.append(NOT_VERIFIED)
+        if self.allow_insecure and is_exposed(self.endpoint):
+            warnings.append(IN_CLEAR)
+        return tuple(warnings)
 
     def canonical(self) -> Self:
-        """The target with the options that `s3` and `azure` repeat under other names."""
-        s3, azure = self.s3, self.azure
-        inner = s3 or S3Options()
-        rest = replace(inner, storage_class="", tags={}, region=None, use_path_style=None, role_arn=None)
+        """Return the target with the aliases in `s3` and `azure` moved to their top-level fields."""
+        s3 = self.s3
+        azure = self.azure
+        s3_options = s3 or S3Options()
+        s3_without_aliases = replace(
+            s3_options, storage_class="", tags={}, region=None, use_path_style=None, role_arn=None
+        )
         return replace(
             self,
-            # Below s3 an empty value wins, too: the API server fills in the outer ones.
-            region=self.region if inner.region is None else inner.region or DEFAULT_REGION,
-            use_path_style=self.use_path_style if inner.use_path_style is None else inner.use_path_style,
-            role_arn=self.role_arn if inner.role_arn is None else inner.role_arn,
+            # Even an empty value in s3 wins, because the API server fills in the top-level defaults.
+            region=self.region if s3_options.region is None else s3_options.region or DEFAULT_REGION,
+            use_path_style=self.use_path_style
+            if s3_options.use_path_style is None
+            else s3_options.use_path_style,
+            role_arn=self.role_arn if s3_options.role_arn is None else s3_options.role_arn,
             bucket=(azure.container if azure else "") or self.bucket,
-            storage_class=self.storage_class or inner.storage_class,
-            tags=self.tags or inner.tags,
-            s3=rest if s3 else None,
+            storage_class=self.storage_class or s3_options.storage_class,
+            tags=self.tags or s3_options.tags,
+            s3=s3_without_aliases if s3 else None,
             azure=replace(azure, container="") if azure else None,
         )

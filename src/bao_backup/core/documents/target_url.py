@@ -1,12 +1,12 @@
-"""A target as one URL, for people who have the bucket and its credentials, but no document.
+"""Parses and formats target URLs, for users who have the bucket and its credentials, but no document.
 
     s3://BUCKET/PREFIX?endpoint=https://s3.example&region=eu-central-1&pathStyle=true&roleArn=ARN
     gs://BUCKET/PREFIX
     file:///FOLDER?pathPrefix=PREFIX
 
 The prefix is `spec.backup.target.pathPrefix`, with %XX for special characters of URLs (RFC 3986). Credentials
-come from the environment or from files, never from the URL. A URL with credentials is refused, and the error
-does not repeat them.
+come from the environment or from files, never from the URL. A URL with credentials is rejected, and the error
+does not quote them.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ EXPECTED = f"use {', '.join(_FORMS[:-1])} or {_FORMS[-1]}"
 _PROVIDERS = {provider.facts.scheme: provider for provider in Provider}
 _FLAGS = ("pathStyle", "insecureSkipVerify", "allowInsecure", "requireMount")
 _BOOLEANS = {"true": True, "1": True, "false": False, "0": False}
-# An error repeats an option's name only if it looks like a name. Anything else may be a part of a secret.
+# An error quotes an option's name only if it looks like a name. Anything else may be part of a secret.
 _HARMLESS = re.compile(r"[A-Za-z][A-Za-z-]{0,29}")
 _ACCOUNT = re.compile(r"[a-z0-9]{1,63}")
 
@@ -38,7 +38,7 @@ def parse_target_url(text: str) -> Target:
     """Parse a target's URL.
 
     Raises:
-        ConfigurationError: `why` says what is expected, and holds nothing of the URL that may be secret.
+        ConfigurationError: `why` says what is expected, and quotes no part of the URL that may be secret.
     """
     if not text.strip():
         raise _wrong("the URL is empty")
@@ -61,45 +61,45 @@ def parse_target_url(text: str) -> Target:
     if not provider.facts.remote:
         if parts.netloc:
             raise _wrong("a file URL has no host, so it needs three slashes")
-        place = {"path": path.rstrip("/") or path[:1]}
+        location = {"path": path.rstrip("/") or path[:1]}
     else:
-        place = {"bucket": parts.netloc, "pathPrefix": path}
-    # Without a region in the URL, the one beside the credentials counts.
-    return _read({"provider": provider, "region": "", **place, **_options(parts.query, provider)})
+        location = {"bucket": parts.netloc, "pathPrefix": path}
+    # Without a region in the URL, the region that comes with the credentials applies.
+    return _read({"provider": provider, "region": "", **location, **_options(parts.query, provider)})
 
 
 def format_target_url(target: Target) -> str:
-    """The URL of a target. Options that no URL can express are left out."""
+    """Return the URL of a target. Options that a URL cannot express are omitted."""
     document = msgspec.to_builtins(target)
     query: dict[str, str] = {}
     facts = target.provider.facts
     for name, field in facts.url_options.items():
-        part, _, last = field.rpartition(".")
-        value = (document.get(part, {}) if part else document).get(last)
+        section, _, key = field.rpartition(".")
+        value = (document.get(section, {}) if section else document).get(key)
         if value:
             query[name] = "true" if value is True else value
     if not facts.remote:
-        place = quote(target.path, safe="/")
+        location = quote(target.path, safe="/")
     else:
-        place = target.bucket + (f"/{quote(target.path_prefix, safe='/')}" if target.path_prefix else "")
+        location = target.bucket + (f"/{quote(target.path_prefix, safe='/')}" if target.path_prefix else "")
     options = f"?{urlencode(query, quote_via=quote, safe='/:')}" if query else ""
-    return f"{facts.scheme}://{place}{options}"
+    return f"{facts.scheme}://{location}{options}"
 
 
 def _read(document: Mapping[str, object]) -> Target:
-    """Parse the target by the rules of documents. Their messages never repeat a value."""
+    """Parse a target with the document rules, whose messages never quote a value."""
     from bao_backup.core.documents.schema.parsing import DocumentReader  # noqa: PLC0415 - runs in Jobs read no URL
 
     reader = DocumentReader(strict_below=())
     target = reader.part(Target, document, "")
     if target is None:
-        first = reader.problems[0]
-        raise _wrong(f"{first.path.rpartition('.')[2]}: {first.expected}")
+        problem = reader.problems[0]
+        raise _wrong(f"{problem.path.rpartition('.')[2]}: {problem.expected}")
     return replace(target, path_prefix=checked_path_prefix(target.path_prefix))
 
 
 def _options(query: str, provider: Provider) -> dict[str, object]:
-    """The URL's options as fields of a document's target."""
+    """Parse the URL's query into the fields of a target document."""
     if not query:
         return {}
     try:
@@ -113,19 +113,20 @@ def _options(query: str, provider: Provider) -> dict[str, object]:
     for name, value in pairs:
         if name in seen:
             raise _wrong(f"the option {name} appears twice")
-        field, read = _option(name, value, provider)
+        field, parsed_value = _option(name, value, provider)
         seen.add(name)
-        part, _, last = field.rpartition(".")
-        document |= {part: {last: read}} if part else {last: read}
+        section, _, key = field.rpartition(".")
+        document |= {section: {key: parsed_value}} if section else {key: parsed_value}
     return document
 
 
 def _option(name: str, value: str, provider: Provider) -> tuple[str, object]:
+    """Validate one query option. Returns the path of its document field, and its value."""
     options = provider.facts.url_options
     if name not in options:
-        shown = f"the option {name}" if _HARMLESS.fullmatch(name) else "an option"
+        subject = f"the option {name}" if _HARMLESS.fullmatch(name) else "an option"
         raise _wrong(
-            f"{shown} is not valid in {provider.facts.scheme}:// URLs; valid options: {', '.join(options)}"
+            f"{subject} is not valid in {provider.facts.scheme}:// URLs; valid options: {', '.join(options)}"
         )
     field = options[name]
     if name in _FLAGS:
@@ -147,7 +148,7 @@ def _unescaped(path: str) -> str:
 
 
 def _scheme_hint(text: str) -> str:
-    """What the user probably meant by a target without one of our schemes."""
+    """Return a hint at what the user probably meant by a target without a supported scheme."""
     if re.match(r"(s3:)?https?://|s3:[^/]", text):  # a browser's address, or restic's spelling
         return (
             f"{EXPECTED}; for MinIO and other S3 servers, use 's3://BUCKET/PREFIX?endpoint=https://HOST:PORT'"

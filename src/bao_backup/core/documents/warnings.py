@@ -1,4 +1,4 @@
-"""Finds what is valid in a cluster's document, but probably not what its author meant."""
+"""Finds settings in a cluster's document that are valid, but probably mistakes."""
 
 from __future__ import annotations
 
@@ -25,50 +25,56 @@ _SOME_DAY = datetime(2001, 1, 1, tzinfo=UTC)
 def find_near_misses(
     kind: type[DocumentPart], content: Mapping[str, object], path: str = ""
 ) -> Iterator[Problem]:
-    """Unknown fields that look like a known one, or that belong one level deeper.
+    """Yield a problem for each unknown field that resembles a known one, or belongs one level deeper.
 
-    Other unknown fields may be another operator's.
+    Other unknown fields are not reported: they may belong to another operator.
     """
     parts = parts_of(kind)
     for name, value in content.items():
         if name not in parts:
-            if meant := _meant(kind, str(name)[:100]):
+            if suggestion := _meant(kind, str(name)[:100]):
                 yield Problem(
-                    below(path, name), f'unknown field, ignored. Did you mean "{below(path, meant)}"?'
+                    below(path, name), f'unknown field, ignored. Did you mean "{below(path, suggestion)}"?'
                 )
-        elif (inner := parts[name]) and isinstance(value, Mapping) and name != "status":
-            yield from find_near_misses(inner, value, below(path, name))
+        elif (nested_type := parts[name]) and isinstance(value, Mapping) and name != "status":
+            yield from find_near_misses(nested_type, value, below(path, name))
 
 
 @lru_cache(maxsize=1024)
 def _meant(kind: type[DocumentPart], name: str) -> str:
+    """Return the relative path of the field that `name` was probably meant to be, or ""."""
     if name in _FOREIGN or not re.fullmatch(r"[\w-]+", name):
         return ""
     parts = parts_of(kind)
-    known = {each.lower(): each for each in parts if abs(len(each) - len(name)) <= 2}
-    near = get_close_matches(name.lower(), known, n=1, cutoff=0.8)
-    deeper = (f"{each}.{name}" for each, inner in parts.items() if inner and name in parts_of(inner))
-    return known[near[0]] if near else next(deeper, "")
+    candidates = {field.lower(): field for field in parts if abs(len(field) - len(name)) <= 2}
+    matches = get_close_matches(name.lower(), candidates, n=1, cutoff=0.8)
+    if matches:
+        return candidates[matches[0]]
+    for field, nested_type in parts.items():
+        if nested_type and name in parts_of(nested_type):
+            return f"{field}.{name}"
+    return ""
 
 
 def find_short_ages(backup: BackupSpec) -> Iterator[Problem]:
-    """Each `maxAge` that is shorter than the period of its schedule. "1m" is often meant as a month."""
+    """Yield a problem for each `maxAge` below its schedule's interval. "1m" is often meant as a month."""
     name = "retention" if backup.retention else "retentionPolicy"
     retention = backup.retention or backup.retention_policy
     ages = []
     if retention:
         ages.append((name, retention.max_age, backup.schedule, "no earlier backup is kept"))
-        before = retention.pre_upgrade.max_age if retention.pre_upgrade else ""
-        if _is_minutes(before):
-            ages.append((f"{name}.preUpgrade", before, backup.schedule, "the next backup deletes them"))
+        pre_upgrade_age = retention.pre_upgrade.max_age if retention.pre_upgrade else ""
+        if _is_minutes(pre_upgrade_age):
+            ages.append(
+                (f"{name}.preUpgrade", pre_upgrade_age, backup.schedule, "the next backup deletes them")
+            )
     if backup.copy:
         ages.append(("copy", backup.copy.max_age, backup.copy.schedule, "some backups may never be copied"))
     for path, age, schedule, effect in ages:
         if age and parse_duration(age) < (period := _period_of(schedule)):
-            unit = '; m means minutes, and a month is "30d"' if _is_minutes(age) else ""
-            message = (
-                f"{age} is shorter than the schedule's interval of {format_duration(period)}: {effect}{unit}"
-            )
+            unit_hint = '; m means minutes, and a month is "30d"' if _is_minutes(age) else ""
+            interval = format_duration(period)
+            message = f"{age} is shorter than the schedule's interval of {interval}: {effect}{unit_hint}"
             yield Problem(f"spec.backup.{path}.maxAge", message)
 
 
@@ -78,6 +84,6 @@ def _is_minutes(age: str) -> bool:
 
 @lru_cache(maxsize=1024)
 def _period_of(expression: str) -> timedelta:
-    """The shortest time between the first slots."""
+    """Return the shortest interval between a schedule's first four slots."""
     slots = Schedule.parse(expression).next_starts(_SOME_DAY, 4)
     return min(later - earlier for earlier, later in pairwise(slots))

@@ -1,4 +1,4 @@
-"""Schedules: cron expressions, durations, and the wake-up times of a manager.
+"""Time arithmetic: cron expressions, durations, wake-up times, clock skew and credential expiry.
 
 No function reads a clock: the time is an argument. Start with `cron`.
 """

@@ -6,12 +6,12 @@ from datetime import datetime, timedelta
 
 
 def clock_offset(before: datetime, theirs: datetime, after: datetime) -> timedelta:
-    """The minimum by which the other clock is ahead of ours. Negative if it is behind.
+    """Return the minimum by which a remote clock is ahead of the local one. Negative if it is behind.
 
     Args:
-        before: our time when the request was sent.
-        theirs: the time of the other clock, perhaps in whole seconds.
-        after: our time when the response arrived.
+        sent_at: the local time when the request was sent.
+        remote_time: the time of the remote clock, possibly truncated to whole seconds.
+        received_at: the local time when the response arrived.
     """
     if theirs > after:
         return theirs - after

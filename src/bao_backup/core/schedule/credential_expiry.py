@@ -1,4 +1,4 @@
-"""When the credentials of a run end, and from when that deserves a warning."""
+"""Tracks when the credentials of a run expire, and decides when to warn about it."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
     # Every run loads this module, and none needs a schedule.
     from bao_backup.core.schedule.cron import Schedule
 
-#: The shortest notice. A schedule with long gaps gets two slots.
+#: The minimum warning period. A schedule with long gaps is warned two slots ahead instead.
 NOTICE = timedelta(days=14)
 
 
 class Credential(StrEnum):
-    """What can end. Logins that a run makes itself, and tokens of pods and clouds, are not among them."""
+    """A kind of credential that can expire. Excludes a run's own logins, and pod and cloud tokens."""
 
     TOKEN = "Token"  # noqa: S105 - a name
     SERVER_CERTIFICATE = "ServerCertificate"
@@ -33,7 +33,7 @@ class Credential(StrEnum):
     SIGNING_KEY = "SigningKey"
 
 
-#: The name for people, and the remedy.
+#: The display name and the remedy of each credential.
 _TEXTS: dict[str, tuple[str, str]] = {
     Credential.TOKEN: (
         "the token",
@@ -56,14 +56,14 @@ _TEXTS: dict[str, tuple[str, str]] = {
     ),
 }
 
-#: No program replaces these for each run.
+#: Credentials that no agent rotates between runs.
 _LASTING = frozenset({Credential.CA, Credential.STORE_CA, Credential.SIGNING_KEY})
 
 
 class Expiry(Value, frozen=True, kw_only=True):
     """The end of one credential."""
 
-    #: A `Credential`. It is a text, so that a manager can read the results of newer runs.
+    #: A `Credential`. It is a plain string, so that a manager can read the results of newer runs.
     subject: str
     time: Moment
     #: The beginning of its lifetime, if a program may renew it: a certificate, or the token of a login.
@@ -72,90 +72,92 @@ class Expiry(Value, frozen=True, kw_only=True):
     renewed: Moment | None = None
     #: Whether the last run got a new one, as from an agent that rotates it.
     rotated: bool = False
-    #: In a status: when a run first reported this end. Its finding did not begin earlier.
+    #: In a status: when a run first reported this expiry. Its finding cannot begin earlier.
     seen: Moment | None = None
 
     @property
     def name(self) -> str:
-        """For people: "the token"."""
+        """The display name, such as "the token"."""
         return _TEXTS.get(self.subject, (f"the credential {self.subject}", ""))[0]
 
     @property
     def remedy(self) -> str:
-        """What to do before it ends."""
+        """What to do before the credential expires."""
         return _TEXTS.get(self.subject, ("", "replace it"))[1]
 
     def describe(self, now: datetime) -> str:
-        """For people: "the token expires at 2026-11-22 02:00:00Z"."""
+        """Return a message such as "the token expires at 2026-11-22 02:00:00Z"."""
         return f"{self.name} {'expires' if now < self.time else 'expired'} at {time_in_words(self.time)}"
 
 
 class Lifetimes(Value, frozen=True, kw_only=True):
-    """What a client has learned about the ends of its credentials."""
+    """What a client has learned about the expiry of its credentials."""
 
     expiries: tuple[Expiry, ...] = ()
-    #: About credentials whose end it was not allowed to read.
+    #: Warnings about credentials whose expiry the client was not allowed to read.
     warnings: tuple[str, ...] = ()
 
 
 def expiry_of(
     subject: Credential, time: datetime | None, issued: datetime | None = None
 ) -> tuple[Expiry, ...]:
-    """The expiry, or nothing if it never ends. Certificates say that with the year 9999."""
+    """Return a tuple of one expiry, or () if it never expires. Certificates use the year 9999 for that."""
     if time is None or not is_bounded((time, issued)):
         return ()
     return (Expiry(subject=subject.value, time=time.replace(microsecond=0), issued=issued),)
 
 
 def earliest_first(expiries: Iterable[Expiry]) -> tuple[Expiry, ...]:
-    """The expiries in the order of their times."""
-    return tuple(sorted(expiries, key=lambda each: (each.time, each.subject)))
+    """Return the expiries, earliest first."""
+    return tuple(sorted(expiries, key=lambda expiry: (expiry.time, expiry.subject)))
 
 
 def warn_from(expiry: Expiry, schedule: Schedule | None) -> datetime | None:
-    """When the warning begins: 14 days before the end, or two slots before if that is earlier.
+    """Return when to start warning: 14 days before the expiry, or two slots before if that is earlier.
 
-    None for a credential that each run gets anew.
+    Returns None for a credential that is rotated for each run. One that is renewed regularly only has to last
+    until the next slot.
     """
     if expiry.rotated:
         return None
     if expiry.renewed is not None:
-        too_short = schedule is not None and schedule.next_start(expiry.renewed) >= expiry.time
-        return expiry.renewed if too_short else expiry.time
+        expires_before_next_slot = schedule is not None and schedule.next_start(expiry.renewed) >= expiry.time
+        return expiry.renewed if expires_before_next_slot else expiry.time
     start = expiry.time - NOTICE
     if schedule is None or schedule.count_between(start, expiry.time, 2) >= 2:
         return start
     slot: datetime | None = expiry.time
     for _ in range(2):
         # A leap day may be eight years after the one before it.
-        slot = slot and schedule.latest_between(slot - timedelta(days=8 * 366), slot - timedelta(seconds=1))
+        if slot is not None:
+            slot = schedule.latest_between(slot - timedelta(days=8 * 366), slot - timedelta(seconds=1))
     return min(start, slot or start)
 
 
 def is_due(expiry: Expiry, schedule: Schedule | None, now: datetime) -> bool:
-    """Whether the warning has begun."""
+    """Whether it is time to warn about this expiry."""
     start = warn_from(expiry, schedule)
     return start is not None and start <= now
 
 
 def after_run(known: Iterable[Expiry], reported: Iterable[Expiry], finished: datetime) -> tuple[Expiry, ...]:
-    """The expiries for the status, from those before a run and those of its result.
+    """Return the expiries that a run reported, with rotation detected by comparison with `previous`.
 
-    A short-lived credential that is new in this run raises no warning. If a later run finds it again, the
-    warning is back, unless a program renews it: that one would always be within the notice.
+    A short-lived credential that is new in this run raises no warning. If a later run sees the same one, the
+    warning returns, unless a program renews the credential: it would always be within the warning period.
     """
-    before = {each.subject: each for each in known}
+    previous_by_subject = {expiry.subject: expiry for expiry in known}
 
-    def judge(new: Expiry) -> Expiry:
-        old = before.get(new.subject)
+    def classify(new: Expiry) -> Expiry:
+        old = previous_by_subject.get(new.subject)
         new = replace(new, seen=old.seen if old is not None and old.time == new.time else finished)
-        # Each node has its own certificate, so a later end alone does not show a rotation.
-        lasting = new.subject in _LASTING or new.time - (new.issued or finished) > NOTICE
-        if old is None or new.renewed is not None or lasting:
+        # Each node has its own certificate, so a later expiry alone does not indicate a rotation.
+        is_long_lived = new.subject in _LASTING or new.time - (new.issued or finished) > NOTICE
+        if old is None or new.renewed is not None or is_long_lived:
             return new
         if new.time > old.time:
             return replace(new, rotated=True)
         was_rotated = new.time == old.time and (old.rotated or old.renewed is not None)
         return replace(new, renewed=finished) if was_rotated and new.issued else new
 
-    return tuple(map(judge, reported))
+    return tuple(map(classify, reported))

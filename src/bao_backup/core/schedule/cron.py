@@ -1,6 +1,6 @@
 """Calculates the slots of a schedule from its cron expression, time zone and jitter.
 
-A slot is the nominal instant of the schedule, and what names are made of. Jitter only delays the start. Each
+A slot is a nominal instant of the schedule, from which names are derived. Jitter only delays the start. Each
 slot is open from its start until the next slot's start, or until its starting deadline if that is earlier. So
 at most one slot is open at any time, and after a long interruption at most one is caught up.
 
@@ -9,10 +9,10 @@ steps, L, #). If both day fields are restricted, one match is enough, unless one
 `?` in a day field is a star, and a leading `CRON_TZ=<zone>` or `TZ=<zone>` names the zone, as in Go's cron
 library. `@every <duration>` is also supported, and counts from the epoch in UTC. When the clocks change:
 
-- A slot at set times (neither minute nor hour begins with a star) happens once a day: in a skipped
-  hour at the first instant after it, in a doubled hour at the first of the two.
-- A slot that repeats (`*/30 * * * *`, `0 * * * *`) follows the clock on the wall: never in a skipped
-  hour, and in both rounds of a doubled one, so that the real time between slots stays the same.
+- A fixed-time slot (neither minute nor hour begins with a star) occurs once a day. In a skipped hour it
+  moves to the first instant after the gap; in a repeated hour it uses the first occurrence.
+- A wildcard slot (`*/30 * * * *`, `0 * * * *`) follows the wall clock: never in a skipped hour, and in
+  both occurrences of a repeated one, so that the real time between slots stays the same.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ _ZONES_OF_THE_MACHINE = {"local", "localtime", "posixrules"}
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 # A fixed day, to find out whether a schedule ever fires.
 _FIRST_DAY = datetime(2000, 1, 1)  # noqa: DTZ001  (wall-clock time of no zone)
-# The largest clock change of any time zone (Antarctica/Troll: two hours).
+# An upper bound on the clock change of any time zone (the largest is Antarctica/Troll's: two hours).
 _LARGEST_SHIFT = timedelta(hours=3)
 _SECOND = timedelta(seconds=1)
 _LONGEST_EXPRESSION = 256
@@ -73,15 +73,15 @@ class Schedule(Value, frozen=True, kw_only=True):
     identity: str = ""
 
     @classmethod
-    @lru_cache(maxsize=128)  # one decision asks for the same schedule several times
+    @lru_cache(maxsize=128)  # one reconciliation parses the same schedule several times
     def parse(
         cls, expression: str, time_zone: str = "UTC", jitter_seconds: int = 0, identity: str = ""
     ) -> Schedule:
         """Parse an expression and its time zone.
 
         Raises:
-            ConfigurationError: `why` says what is expected. Six fields, a date that never comes
-                and an unknown zone are errors here, not when the slot fails to come.
+            ConfigurationError: `why` says what is expected. Six fields, a date that never occurs
+                and an unknown zone are rejected here, rather than when a slot is calculated.
         """
         doing = f"read the schedule {expression[:_LONGEST_EXPRESSION]!r}"
         if len(expression) > _LONGEST_EXPRESSION:
@@ -90,41 +90,51 @@ class Schedule(Value, frozen=True, kw_only=True):
             raise ConfigurationError(doing, "expected a jitter of 0 seconds or more")
         text, zone = _split_zone(expression.strip(), time_zone, doing)
         check_time_zone(zone)
-        cron, every = ("", _every(text, doing)) if text.startswith(_EVERY) else (_cron(text, doing), 0)
+        if text.startswith(_EVERY):
+            cron = ""
+            every_seconds = _every(text, doing)
+        else:
+            cron = _cron(text, doing)
+            every_seconds = 0
         return cls(
-            cron=cron, every_seconds=every, time_zone=zone, jitter_seconds=jitter_seconds, identity=identity
+            cron=cron,
+            every_seconds=every_seconds,
+            time_zone=zone,
+            jitter_seconds=jitter_seconds,
+            identity=identity,
         )
 
     def next_after(self, moment: datetime) -> datetime:
-        """The next slot strictly after the moment, in UTC."""
+        """Return the next slot strictly after `moment`, in UTC."""
         moment = _in_utc(moment)
         if self.every_seconds:
             step = timedelta(seconds=self.every_seconds)
             return _EPOCH + ((moment - _EPOCH) // step + 1) * step
         gaps = _known_gaps(self.cron, self.time_zone)
-        for after, slot in tuple(gaps):
-            if after <= moment < slot:
-                return slot
-        found = self.find_next(moment)
-        gaps.appendleft((moment, found))
-        return found
+        for gap_start, gap_end in tuple(gaps):
+            if gap_start <= moment < gap_end:
+                return gap_end
+        next_slot = self.find_next(moment)
+        gaps.appendleft((moment, next_slot))
+        return next_slot
 
     def find_next(self, moment: datetime) -> datetime:
-        """The next slot of a cron expression after the moment (UTC), without the cache."""
+        """Return the next cron slot after `moment` (UTC), bypassing the cache."""
         minute, hour, *_ = self.cron.split()
-        at_set_times = not minute.startswith("*") and not hour.startswith("*")
-        search = _next_at_set_times if at_set_times else _next_repeated
-        found = search(self.cron, _zone(self.time_zone), moment)
-        if found is None:
+        is_fixed_time = not minute.startswith("*") and not hour.startswith("*")
+        search = _next_at_set_times if is_fixed_time else _next_repeated
+        slot = search(self.cron, _zone(self.time_zone), moment)
+        if slot is None:
             raise ConfigurationError(f"find the next slot of {self.cron!r}", "no slot occurs within 50 years")
-        return found
+        return slot
 
     def latest_between(self, after: datetime, until: datetime) -> datetime | None:
-        """The newest slot in (after, until], in UTC. None if there is none.
+        """Return the newest slot in (after, until], in UTC, or None.
 
-        It takes some dozens of steps, however many slots lie between.
+        The search takes a few dozen steps, however many slots the interval has.
         """
-        after, until = _in_utc(after), _in_utc(until)
+        after = _in_utc(after)
+        until = _in_utc(until)
         if self.next_after(after) > until:
             return None
         # Search backwards in growing steps, then by bisection.
@@ -133,39 +143,45 @@ class Schedule(Value, frozen=True, kw_only=True):
         while self.next_after(low) > until:
             window *= 4
             low = max(after, until - window)
-        latest, high = self.next_after(low), until
+        latest = self.next_after(low)
+        high = until
         while self.next_after(latest) <= until:
             middle = latest + (high - latest) / 2
-            found = self.next_after(middle)
-            latest, high = (found, high) if found <= until else (latest, middle)
+            candidate = self.next_after(middle)
+            if candidate <= until:
+                latest = candidate
+            else:
+                high = middle
         return latest
 
     def count_between(self, after: datetime, until: datetime, limit: int) -> int:
-        """The number of slots in (after, until], at most `limit`."""
-        count, slot = 0, self.next_after(after)
+        """Count the slots in (after, until], up to `limit`."""
+        count = 0
+        slot = self.next_after(after)
         while slot <= until and count < limit:
-            count, slot = count + 1, self.next_after(slot)
+            count += 1
+            slot = self.next_after(slot)
         return count
 
     def starts_at(self, slot: datetime) -> datetime:
-        """When the slot starts: its instant and a jitter, the same for the same identity and slot.
+        """Return the slot's start time: the slot plus a jitter that identity and slot determine.
 
-        The jitter is at most `jitter_seconds`, and always ends before the next slot: a jitter
-        longer than the interval is drawn from the interval, so that slots never change places.
+        The jitter is at most `jitter_seconds`, and always ends before the next slot, so that slots never
+        change order.
         """
         slot = _in_utc(slot)
         if not self.jitter_seconds:
             return slot
-        room = int((self.next_after(slot) - slot - _SECOND).total_seconds())
+        max_delay = int((self.next_after(slot) - slot - _SECOND).total_seconds())
         digest = sha256(f"{self.identity}\n{slot.isoformat()}".encode()).digest()
-        seconds = int.from_bytes(digest[:8]) % (min(self.jitter_seconds, room) + 1)
+        seconds = int.from_bytes(digest[:8]) % (min(self.jitter_seconds, max_delay) + 1)
         return slot + timedelta(seconds=seconds)
 
     def newest_started(self, since: datetime, now: datetime) -> datetime | None:
-        """The newest slot after `since` that has started. None if there is none.
+        """Return the newest slot after `since` that has started, or None.
 
-        It is the one slot that a run may be for, as long as `deadline_of` it has not come. `since` is the
-        newest handled slot, or the creation of the schedule.
+        This is the only slot for which a run may start, until its `slot_deadline`. `since` is the newest
+        handled slot, or the creation of the schedule.
         """
         slot = self.latest_between(since, now)
         if slot is not None and self.starts_at(slot) > now:
@@ -174,21 +190,25 @@ class Schedule(Value, frozen=True, kw_only=True):
         return slot
 
     def deadline_of(self, slot: datetime, starting_deadline: timedelta | None = None) -> datetime:
-        """The end of the slot: the start of the next one, or `starting_deadline` after its own start."""
-        latest = self.starts_at(self.next_after(slot))
-        return latest if starting_deadline is None else min(latest, self.starts_at(slot) + starting_deadline)
+        """Return when the slot closes: at the next slot's start, or earlier by its `starting_deadline`."""
+        next_start = self.starts_at(self.next_after(slot))
+        return (
+            next_start
+            if starting_deadline is None
+            else min(next_start, self.starts_at(slot) + starting_deadline)
+        )
 
     def next_start(self, now: datetime) -> datetime:
-        """The start of the next slot after now: the time of the next wake-up."""
+        """Return the first start time after `now`, including jitter."""
         now = _in_utc(now)
         # At most one slot has passed and not started, since jitter ends before the next slot.
-        passed = self.latest_between(now - timedelta(seconds=self.jitter_seconds), now)
-        if passed is not None and (start := self.starts_at(passed)) > now:
+        recent_slot = self.latest_between(now - timedelta(seconds=self.jitter_seconds), now)
+        if recent_slot is not None and (start := self.starts_at(recent_slot)) > now:
             return start
         return self.starts_at(self.next_after(now))
 
     def next_starts(self, now: datetime, count: int) -> tuple[datetime, ...]:
-        """The starts of the next slots."""
+        """Return the next `count` start times."""
         starts: list[datetime] = []
         while len(starts) < count:
             now = self.next_start(now)
@@ -218,6 +238,7 @@ def _zone(name: str) -> tzinfo:
 
 
 def _split_zone(text: str, time_zone: str, doing: str) -> tuple[str, str]:
+    """Strip a leading `TZ=` or `CRON_TZ=`. Returns the remaining expression and the effective zone."""
     if not text.startswith(("TZ=", "CRON_TZ=")):
         return text, time_zone
     prefix, _, rest = text.partition(" ")
@@ -240,55 +261,61 @@ def _cron(text: str, doing: str) -> str:
     fields = _NAMED.get(text.lower(), text).split()
     if len(fields) != 5:
         raise ConfigurationError(doing, _EXPECTED_CRON)
-    for day in (2, 4):
-        fields[day] = "*" if fields[day] == "?" else fields[day]
-    if any(fields[a].startswith("*/") and fields[b] != "*" for a, b in ((2, 4), (4, 2))):
-        # cron takes days that fit both fields, Kubernetes those that fit one of them.
+    for index in (2, 4):
+        if fields[index] == "?":
+            fields[index] = "*"
+    day_fields = (fields[2], fields[4])  # day of month, day of week
+    if "*" not in day_fields and any(field.startswith("*/") for field in day_fields):
+        # cron requires both fields to match, Kubernetes only one of them.
         raise ConfigurationError(doing, _EXPECTED_ONE_DAY)
     cron = " ".join(fields)
     try:
-        comes = next(CronSim(cron, _FIRST_DAY), None)
+        first_slot = next(CronSim(cron, _FIRST_DAY), None)
     except CronSimError as error:
         raise ConfigurationError(doing, f"{error}: {_EXPECTED_CRON}") from error
-    if comes is None:
+    if first_slot is None:
         raise ConfigurationError(doing, "expected a date that exists: this one never occurs")
     return cron
 
 
 @lru_cache(maxsize=_SCHEDULES)
 def _known_gaps(cron: str, time_zone: str) -> deque[tuple[datetime, datetime]]:  # noqa: ARG001 - the key of the cache
-    """A cache of gaps: moments, each with the next slot after it, newest first.
+    """Return a schedule's cache of (moment, next slot) pairs, most recently added first.
 
-    Each decision needs about a dozen of them around the present time, and a search is slow.
+    Each reconciliation makes about a dozen lookups around the current time, and a search is slow.
     """
     return deque(maxlen=_GAPS)
 
 
 def _next_at_set_times(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
-    for wall in CronSim(cron, _wall(moment, zone)):
-        shown, instants = wall, _instants(wall, zone)
-        while not instants:  # in a skipped hour: the first instant after it
-            shown += timedelta(minutes=1)
-            instants = _instants(shown, zone)
+    """Return the next slot of an expression with a fixed hour and minute. See the module docstring."""
+    for wall_time in CronSim(cron, _wall(moment, zone)):
+        shifted = wall_time
+        instants = _instants(wall_time, zone)
+        while not instants:  # in a skipped hour: use the first instant after it
+            shifted += timedelta(minutes=1)
+            instants = _instants(shifted, zone)
         if instants[0] > moment:
             return instants[0]
     return None
 
 
 def _next_repeated(cron: str, zone: tzinfo, moment: datetime) -> datetime | None:
-    best: datetime | None = None
+    """Return the next slot of an expression with a wildcard hour or minute. See the module docstring."""
+    earliest: datetime | None = None
     # When the clocks are set back, wall-clock times are repeated.
-    near = (moment - _LARGEST_SHIFT, moment, moment + _LARGEST_SHIFT)
-    steady = len({near_by.astimezone(zone).utcoffset() for near_by in near}) == 1
-    start = _wall(moment, zone) - (timedelta() if steady else _LARGEST_SHIFT)
-    for wall in CronSim(cron, start):
-        instants = _instants(wall, zone)
-        later = [instant for instant in instants if instant > moment]
-        best = min(later if best is None else [best, *later], default=None)
-        # First rounds come in order: nothing after this one is earlier.
-        if best is not None and instants and instants[0] >= best:
-            return best
-    return best
+    samples = (moment - _LARGEST_SHIFT, moment, moment + _LARGEST_SHIFT)
+    is_offset_constant = len({sample.astimezone(zone).utcoffset() for sample in samples}) == 1
+    start = _wall(moment, zone) - (timedelta() if is_offset_constant else _LARGEST_SHIFT)
+    for wall_time in CronSim(cron, start):
+        instants = _instants(wall_time, zone)
+        for instant in instants:
+            if instant > moment and (earliest is None or instant < earliest):
+                earliest = instant
+        # First occurrences are in order, so no later wall time can give an earlier instant.
+        if earliest is not None and instants and instants[0] >= earliest:
+            return earliest
+    return earliest
 
 
 def _wall(moment: datetime, zone: tzinfo) -> datetime:
@@ -296,9 +323,9 @@ def _wall(moment: datetime, zone: tzinfo) -> datetime:
 
 
 def _instants(wall: datetime, zone: tzinfo) -> list[datetime]:
-    """The instants at which the wall clock shows this time: one, two (set back), or none (set forward)."""
-    both = (wall.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1))
-    return sorted({instant for instant in both if _wall(instant, zone) == wall})
+    """Return the UTC instants of a wall-clock time: one, two in a repeated hour, none in a skipped one."""
+    candidates = (wall.replace(tzinfo=zone, fold=fold).astimezone(UTC) for fold in (0, 1))
+    return sorted({instant for instant in candidates if _wall(instant, zone) == wall})
 
 
 def _in_utc(moment: datetime) -> datetime:

@@ -1,7 +1,7 @@
 """Parses and formats durations ("30d", "1h30m", "1.5s").
 
 The syntax is that of Go's `time.ParseDuration`: numbers with a unit each, units h, m, s, ms, us
-(or µs) and ns. Weeks and days may come first. Less than a microsecond is cut off.
+(or µs) and ns. Weeks and days may come first. Less than a microsecond is truncated.
 """
 
 from __future__ import annotations
@@ -43,18 +43,20 @@ def parse_duration(text: str) -> timedelta:
     Raises:
         ConfigurationError: `why` says what is expected.
     """
-    found = _DAYS.fullmatch(text) if len(text) <= _LONGEST_TEXT else None
-    go = text
-    if found is not None and (found[1] or found[2]):
-        weeks, days, rest = found.groups()
-        go = f"{24 * (7 * int(weeks or 0) + int(days or 0))}h{rest}"
-    if len(go) > _LONGEST_TEXT or not _WHOLE.fullmatch(go):
+    match = _DAYS.fullmatch(text) if len(text) <= _LONGEST_TEXT else None
+    go_text = text
+    if match is not None and (match[1] or match[2]):
+        weeks, days, rest = match.groups()
+        go_text = f"{24 * (7 * int(weeks or 0) + int(days or 0))}h{rest}"
+    if len(go_text) > _LONGEST_TEXT or not _WHOLE.fullmatch(go_text):
         raise ConfigurationError(f"read the duration {text[:_LONGEST_TEXT]!r}", EXPECTED_DURATION)
-    total = sum((Decimal(number) * _MICROSECONDS[unit] for number, unit in _PART.findall(go)), Decimal(0))
-    if total > _LONGEST // timedelta(microseconds=1):
+    microseconds = sum(
+        (Decimal(number) * _MICROSECONDS[unit] for number, unit in _PART.findall(go_text)), Decimal(0)
+    )
+    if microseconds > _LONGEST // timedelta(microseconds=1):
         raise ConfigurationError(f"read the duration {text!r}", "expected at most 292 years")
-    duration = timedelta(microseconds=int(total))
-    return -duration if go.startswith("-") else duration
+    duration = timedelta(microseconds=int(microseconds))
+    return -duration if go_text.startswith("-") else duration
 
 
 def format_duration(duration: timedelta) -> str:

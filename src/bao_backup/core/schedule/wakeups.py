@@ -14,7 +14,7 @@ class WakeupQueue:
         self._moments: dict[str, datetime] = {}
 
     def set(self, name: str, moment: datetime | None) -> None:
-        """Wake `name` only at this moment. None means never."""
+        """Set the wake-up time of `name`. None cancels it."""
         if moment is None:
             self._moments.pop(name, None)
         else:
@@ -23,28 +23,29 @@ class WakeupQueue:
 
     def bring_forward(self, name: str, moment: datetime) -> None:
         """Wake `name` at this moment, unless it wakes earlier."""
-        known = self._moments.get(name)
-        if known is None or moment < known:
+        current = self._moments.get(name)
+        if current is None or moment < current:
             self.set(name, moment)
 
     def pop_due(self, now: datetime) -> list[str]:
         """Remove and return the names that are due, earliest first."""
         due = []
         while (first := self._first()) is not None and first[0] <= now:
-            heapq.heappop(self._heap)
-            del self._moments[first[1]]
-            due.append(first[1])
+            _, name = heapq.heappop(self._heap)
+            del self._moments[name]
+            due.append(name)
         return due
 
     def next(self) -> datetime | None:
-        """The earliest moment, or None."""
+        """Return the earliest wake-up time, or None."""
         first = self._first()
         return first[0] if first else None
 
     def _first(self) -> tuple[datetime, str] | None:
+        """Return the earliest current entry, discarding stale ones from the top of the heap."""
         while self._heap:
             moment, name = self._heap[0]
             if self._moments.get(name) == moment:
                 return moment, name
-            heapq.heappop(self._heap)  # replaced or dropped since
+            heapq.heappop(self._heap)  # replaced or cancelled
         return None

@@ -1,4 +1,4 @@
-"""The parts of documents: fields, their rules, and a reader that reports all wrong fields at once.
+"""The building blocks of documents: fields, rules, and a parser that reports all invalid fields together.
 
-Knows no field of any document. The CRDs are generated from the same declarations. Start with `part`.
+Defines no concrete document. The CRDs are generated from the same declarations. Start with `part`.
 """

@@ -1,7 +1,7 @@
-"""Rules for single text fields. Each exists once: the reader calls it, and the CRD contains its patterns.
+"""Validation rules for string fields, shared by the parser and the CRD, which contains their patterns.
 
-Rules for only one part of the document are defined beside its fields. An empty text means "not set", and is
-never checked.
+A rule that only one part of a document uses is defined next to that part. An empty string means "not set",
+and is never validated.
 """
 
 from __future__ import annotations
@@ -18,27 +18,27 @@ from bao_backup.core.schedule.duration import EXPECTED_DURATION, parse_duration
 
 
 class TextRule(NamedTuple):
-    """The valid form of a text that is not empty.
+    """A validation rule for a non-empty string.
 
     The patterns are written for Python and for RE2, which the API server uses, and mean the same to both.
     """
 
-    #: The message for people. It begins with "expected".
+    #: The error message. It begins with "expected".
     expected: str
     #: A pattern for the whole text.
     pattern: str
-    #: A pattern that may match nowhere in the text. Empty: no exclusion.
+    #: A pattern that must not match anywhere in the text. Empty: no exclusion.
     excluded: str = ""
     #: The maximum number of characters. None if the field has a limit itself.
     max_length: int | None = None
-    #: Checks what no pattern can, and is not part of the CRD. It raises ValueError, or ConfigurationError
-    #: with a `why` that is more precise than `expected`.
+    #: Extra validation that a pattern cannot express; not part of the CRD. It raises ValueError, or
+    #: ConfigurationError with a `why` that is more precise than `expected`.
     check: Callable[[str], object] | None = None
-    #: Whether an error may repeat the text. False for texts that may hold a password.
+    #: Whether an error may quote the text. False for texts that may hold a password.
     repeated: bool = True
 
     def __call__(self, text: str) -> None:
-        """Check a text.
+        """Validate a string.
 
         Raises:
             ConfigurationError: `why` has the expected form.
@@ -67,12 +67,15 @@ def _compiled(pattern: str) -> re.Pattern[str]:
 
 
 def _port_of(url: str) -> int | None:
-    """The port of a URL. Raises ValueError for a port above 65535, and for an invalid IPv6 address."""
+    """Return a URL's port. Raises ValueError for a port above 65535, or an invalid IPv6 address."""
     return urlsplit(url).port
 
 
 def _parse_schedule(text: str) -> object:
-    """Parse a schedule. Raises ConfigurationError. Runs have documents' parts, and load no calendar."""
+    """Parse a schedule, or raise ConfigurationError.
+
+    The import is lazy because runs load this module, but need no schedules.
+    """
     from bao_backup.core.schedule.cron import Schedule  # noqa: PLC0415
 
     return Schedule.parse(text)
@@ -119,7 +122,7 @@ check_endpoint = TextRule(
     check=_port_of,
     repeated=False,
 )
-#: The URL of an HTTP proxy. Proxies that ask for a password are not supported.
+#: The URL of an HTTP proxy. Proxies that require a password are not supported.
 check_proxy = TextRule(
     expected='expected a URL like "http://proxy.example.com:3128", without user name or path',
     pattern=rf"[hH][tT][tT][pP]://{_HOST}{_PORT}/?\??#?",
@@ -136,7 +139,7 @@ check_schedule = TextRule(
     max_length=256,
     check=_parse_schedule,
 )
-#: A duration of more than 0.
+#: A positive duration.
 check_age = TextRule(
     expected=EXPECTED_DURATION,
     pattern=rf"(?:\+?{_AMOUNT}|[0-9]+w(?:[0-9]+d)?|[0-9]+d)(?:{_AMOUNT})*",

@@ -1,8 +1,8 @@
-"""Reads a document into frozen structs, and reports all wrong fields at once, with their paths.
+"""Parses a document into frozen structs, and reports all invalid fields together, with their paths.
 
 The structs describe the document: types, limits and descriptions are msgspec annotations. The CRD's schema is
-made from the same annotations. msgspec's own conversion stops at the first wrong field, so this module visits
-the fields itself, with readers that are built once from the annotations. `null` means absent, as on
+generated from the same annotations. msgspec's own conversion stops at the first invalid field, so this module
+visits the fields itself, with readers that are built once from the annotations. `null` means absent, as on
 Kubernetes.
 """
 
@@ -30,15 +30,15 @@ _OWN_NAMESPACE = (
     "expected the document's own namespace: runs cannot read Secrets in other namespaces, so copy the Secret"
 )
 
-#: Reads a value. Reports a problem with it, and then treats the value as absent.
+#: Reads the value at a path. An invalid value is reported to the reader, and treated as absent.
 Read = Callable[["DocumentReader", object, str], object]
 
 
 class DocumentReader:
-    """Reads one document once."""
+    """Reads one document and collects its problems. Not reusable."""
 
     def __init__(self, *, strict_below: Iterable[str], namespace: object = "default") -> None:
-        """Unknown fields are errors at and below these paths. `namespace` is the document's."""
+        """Reject unknown fields at and below the paths `strict_below`. `namespace` is the document's."""
         self._namespace = namespace
         #: Path -> problem. Only the first problem of each path is kept.
         self._found: dict[str, Problem] = {}
@@ -55,62 +55,71 @@ class DocumentReader:
         return len(self._found)
 
     def wrong(self, path: str, expected: str) -> None:
-        """Report a problem."""
+        """Record a problem, unless its path already has one."""
         self._found.setdefault(path, Problem(path=path, expected=expected))
 
     def part(self, kind: type[P], value: object, path: str) -> P | None:
-        """Read an object. Returns None, and reports a problem, if it is wrong."""
+        """Read an object into a `part_type`. If it is invalid, record its problems and return None."""
         if not isinstance(value, Mapping):
             self.wrong(path, _with_look_alike("expected an object", value))
             return None
-        before = len(self._found)
+        problems_before_part = len(self._found)
         self._check_names(kind, value, path)
-        found: dict[str, Any] = {}
-        may_judge = True
+        values: dict[str, Any] = {}
+        can_check_rules = True
         for field in _fields_to_read(kind, frozenset(value.keys() & parts_of(kind).keys())):
-            each = value.get(field.key)
-            if each is None and not field.missing:
+            raw_value = value.get(field.key)
+            if raw_value is None and not field.missing:
                 continue  # use the default
-            mark = len(self._found)
-            if each is None:
+            problems_before_field = len(self._found)
+            if raw_value is None:
                 self.wrong(below(path, field.key), field.missing)
             else:
-                found[field.name] = field.read(self, each, below(path, field.key))
-            if len(self._found) > mark:
-                found[field.name] = field.default()
-                may_judge &= not field.decides
-        read = kind(**found)
-        if may_judge:
-            self._check_rules(read, path)
-        return read.canonical() if len(self._found) == before else None
+                values[field.name] = field.read(self, raw_value, below(path, field.key))
+            if len(self._found) > problems_before_field:
+                values[field.name] = field.default()
+                can_check_rules &= not field.decides
+        part = kind(**values)
+        if can_check_rules:
+            self._check_rules(part, path)
+        return part.canonical() if len(self._found) == problems_before_part else None
 
     def _check_rules(self, part: DocumentPart, path: str) -> None:
-        known = tuple(self._found)
+        """Record the part's cross-field problems, except for fields that already have a problem."""
+        invalid_paths = tuple(self._found)
         for name, expected in part.faults():
-            place = below(path, name)
-            if not any(each == place or each.startswith((f"{place}.", f"{place}[")) for each in known):
-                self.wrong(place, expected)
+            field = below(path, name)
+            nested_prefixes = (f"{field}.", f"{field}[")
+            if not any(invalid == field or invalid.startswith(nested_prefixes) for invalid in invalid_paths):
+                self.wrong(field, expected)
 
     def _check_names(self, kind: type[DocumentPart], value: Mapping[Any, object], path: str) -> None:
+        """Record a reference to another namespace and, below a strict path, each unknown field."""
         if kind.is_local and "namespace" in value:
             if value["namespace"] not in (None, "", self._namespace):
                 self.wrong(below(path, "namespace"), _OWN_NAMESPACE)
-            value = {name: each for name, each in value.items() if name != "namespace"}
+            value = {name: item for name, item in value.items() if name != "namespace"}
         is_strict = any(path == strict or path.startswith(f"{strict}.") for strict in self._strict_below)
         if not (is_strict and kind.__struct_config__.forbid_unknown_fields):
             return
-        known = [field.key for field in _fields_of(kind)]
+        valid_names = [field.key for field in _fields_of(kind)]
         for name in value:
             if not isinstance(name, str):
                 self.wrong(path, "expected field names to be strings")
-            elif name not in known:
-                near = _encryption_fields(kind, name) or get_close_matches(name, known, n=1, cutoff=0.7)
-                hint = f'Did you mean "{near[0]}"?' if near else f"Valid fields: {', '.join(sorted(known))}"
+            elif name not in valid_names:
+                matches = _encryption_fields(kind, name) or get_close_matches(
+                    name, valid_names, n=1, cutoff=0.7
+                )
+                hint = (
+                    f'Did you mean "{matches[0]}"?'
+                    if matches
+                    else f"Valid fields: {', '.join(sorted(valid_names))}"
+                )
                 self.wrong(below(path, name), _with_look_alike(f'unknown field "{name[:100]}". {hint}', name))
 
 
 def _encryption_fields(kind: type[DocumentPart], name: str) -> list[str]:
-    """The path from this part to the recipients, for a name that asks for encryption. Empty otherwise."""
+    """Return the relative path of `recipients` if `name` looks like an encryption setting, or else []."""
     if not name.lower().startswith(("encrypt", "recipient")):
         return []
     parts = parts_of(kind)
@@ -124,7 +133,7 @@ def read_document(kind: type[P], document: Mapping[str, object], strict_below: I
     """Read a decoded YAML or JSON document, without its status.
 
     Args:
-        kind: the type of the document.
+        document_type: the type of the document.
         document: the whole document, with apiVersion, kind, metadata and spec.
         strict_below: the paths below which unknown fields are errors.
 
@@ -133,12 +142,14 @@ def read_document(kind: type[P], document: Mapping[str, object], strict_below: I
     """
     if not isinstance(document, Mapping):
         raise DocumentError("read a document", [Problem("document", "expected an object")])
-    reading = DocumentReader(strict_below=strict_below, namespace=_names_of(document)[0])
-    read = reading.part(kind, {name: value for name, value in document.items() if name not in _NOT_READ}, "")
-    if read is None or reading.problems:
-        name = "{}/{}".format(*_names_of(document))[:200]
-        raise DocumentError(f"read the document {name}", reading.problems)
-    return read
+    namespace, name = _names_of(document)
+    reader = DocumentReader(strict_below=strict_below, namespace=namespace)
+    content = {key: value for key, value in document.items() if key not in _NOT_READ}
+    parsed = reader.part(kind, content, "")
+    if parsed is None or reader.problems:
+        full_name = f"{namespace}/{name}"[:200]
+        raise DocumentError(f"read the document {full_name}", reader.problems)
+    return parsed
 
 
 def _names_of(document: Mapping[str, object]) -> tuple[object, object]:
@@ -148,12 +159,12 @@ def _names_of(document: Mapping[str, object]) -> tuple[object, object]:
 
 
 def below(path: str, name: str) -> str:
-    """The path of a field in the part at `path`. "" is the document, or the part itself."""
+    """Join a part's path and a field name. An empty `path` is the root; an empty `name`, the part itself."""
     return f"{path}.{name}" if path and name else path or name
 
 
 class _Field(NamedTuple):
-    """A field of a part. It is computed once, since managers read thousands of documents."""
+    """How to read one field of a part. Computed once, since managers read thousands of documents."""
 
     name: str
     #: The name in documents.
@@ -162,13 +173,13 @@ class _Field(NamedTuple):
     #: The message for a missing field. Empty for an optional field.
     missing: str
     default: Callable[[], object]
-    #: Whether the rules between fields are skipped while this field is wrong.
+    #: Whether the cross-field rules are skipped while this field is invalid.
     decides: bool
 
 
 @cache
 def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
-    described = struct_info(kind)
+    info = struct_info(kind)
     return tuple(
         _Field(
             name=field.name,
@@ -178,39 +189,40 @@ def _fields_of(kind: type[DocumentPart]) -> tuple[_Field, ...]:
             default=partial(_default, field),
             decides=_decides(kind, field),
         )
-        for field in described.fields
+        for field in info.fields
     )
 
 
 @lru_cache(maxsize=256)
 def _fields_to_read(kind: type[DocumentPart], given: frozenset[str]) -> tuple[_Field, ...]:
-    """The given and the required fields. Most are neither, and documents resemble each other."""
+    """Return the fields that are present or required. Cached, because documents resemble each other."""
     return tuple(field for field in _fields_of(kind) if field.missing or field.key in given)
 
 
 @cache
 def parts_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
-    """The name of each field in documents -> its type, if it is a part."""
-    described = struct_info(kind)
-    return {field.encode_name: _part_of(field.type) for field in described.fields}
+    """Map each field's name in documents to its `DocumentPart` type, or to None if it has another type."""
+    info = struct_info(kind)
+    return {field.encode_name: _part_of(field.type) for field in info.fields}
 
 
 @cache
 def items_of(kind: type[DocumentPart]) -> Mapping[str, type[DocumentPart] | None]:
-    """The name of each list in documents -> the type of its items, if they are parts."""
-    described = struct_info(kind)
-    bare = {
+    """Map each list field's name in documents to the `DocumentPart` type of its items, or to None."""
+    info = struct_info(kind)
+    field_types = {
         field.encode_name: field.type.type if isinstance(field.type, inspect.Metadata) else field.type
-        for field in described.fields
+        for field in info.fields
     }
     return {
         name: _part_of(field.item_type)
-        for name, field in bare.items()
+        for name, field in field_types.items()
         if isinstance(field, inspect.VarTupleType)
     }
 
 
 def _part_of(kind: inspect.Type) -> type[DocumentPart] | None:
+    """Return the `DocumentPart` class behind an annotated or optional type, or None."""
     match kind:
         case inspect.Metadata(type=inner) | inspect.UnionType(types=(inner, *_)):
             return _part_of(inner)
@@ -220,20 +232,21 @@ def _part_of(kind: inspect.Type) -> type[DocumentPart] | None:
 
 
 def _default(field: inspect.Field) -> object:
-    """The value of an absent field. None for a required one."""
+    """Return the value of an absent field, or None for a required one."""
     if field.default is not NODEFAULT:
         return field.default
     return None if field.default_factory is NODEFAULT else field.default_factory()
 
 
 def _decides(kind: type[DocumentPart], field: inspect.Field) -> bool:
-    bare = field.type.type if isinstance(field.type, inspect.Metadata) else field.type
-    is_part = isinstance(bare, inspect.StructType)
+    """Whether the cross-field rules must be skipped while this field is invalid."""
+    field_type = field.type.type if isinstance(field.type, inspect.Metadata) else field.type
+    is_part = isinstance(field_type, inspect.StructType)
     return field.name in kind.decisive or (field.required and not is_part)
 
 
 def _reader(kind: inspect.Type) -> Read:  # noqa: PLR0911 - one for each kind
-    """The reader for values of this type."""
+    """Build the function that reads values of this type."""
     match kind:
         case inspect.Metadata(type=inner, extra={"size": True}):
             return partial(_read_size, leaf_of(inner), f"expected {in_words(inner)}")
@@ -243,31 +256,32 @@ def _reader(kind: inspect.Type) -> Read:  # noqa: PLR0911 - one for each kind
             rule = (extra or {}).get("rule")
             return _reader(inner) if rule is None else partial(_read_checked, _reader(inner), rule)
         case inspect.UnionType(types=types):
-            return _reader(next(each for each in types if not isinstance(each, inspect.NoneType)))
+            return _reader(next(member for member in types if not isinstance(member, inspect.NoneType)))
         case inspect.StructType(cls=cls) if issubclass(cls, DocumentPart):
             return partial(_read_part, cls)
-        case inspect.VarTupleType(item_type=item, max_length=most):
-            return partial(_read_list, _reader(item), in_words(kind), most)
-        case inspect.DictType(value_type=item, max_length=most):
-            return partial(_read_mapping, _reader(item), in_words(kind), most)
+        case inspect.VarTupleType(item_type=item, max_length=max_length):
+            return partial(_read_list, _reader(item), in_words(kind), max_length)
+        case inspect.DictType(value_type=item, max_length=max_length):
+            return partial(_read_mapping, _reader(item), in_words(kind), max_length)
         case _:
             return partial(_read_plain, leaf_of(kind), f"expected {in_words(kind)}")
 
 
 def _read_checked(read: Read, rule: TextRule, reading: DocumentReader, value: object, path: str) -> object:
-    mark = reading.noted
-    found = read(reading, value, path)
-    if isinstance(found, str) and found and reading.noted == mark:
+    """Read a string with `read`, then validate it with `rule` unless it is empty or already invalid."""
+    problems_before = reading.noted
+    text = read(reading, value, path)
+    if isinstance(text, str) and text and reading.noted == problems_before:
         try:
-            _check_text(rule, found)
+            _check_text(rule, text)
         except ConfigurationError as error:
-            reading.wrong(path, _with_look_alike(error.why, found))
-    return found
+            reading.wrong(path, _with_look_alike(error.why, text))
+    return text
 
 
 @lru_cache(maxsize=256)
 def _check_text(rule: TextRule, text: str) -> None:
-    """Check a text. Valid ones are cached: documents share most names."""
+    """Validate a string. Successes are cached, because documents share most names."""
     rule(text)
 
 
@@ -286,7 +300,7 @@ def _read_list(
     if most is not None and len(value) > most:
         reading.wrong(path, f"expected {words} with at most {most} entries")
         return None
-    return tuple(read(reading, each, f"{path}[{number}]") for number, each in enumerate(value))
+    return tuple(read(reading, item, f"{path}[{index}]") for index, item in enumerate(value))
 
 
 def _read_mapping(
@@ -301,7 +315,7 @@ def _read_mapping(
     if not all(isinstance(name, str) for name in value):
         reading.wrong(path, "expected field names to be strings")
         return {}
-    return {name: read(reading, each, below(path, name)) for name, each in value.items()}
+    return {name: read(reading, item, below(path, name)) for name, item in value.items()}
 
 
 def _read_size(leaf: Leaf, expected: str, reading: DocumentReader, value: object, path: str) -> object:
@@ -319,6 +333,6 @@ def _read_plain(leaf: Leaf, expected: str, reading: DocumentReader, value: objec
 
 
 def _with_look_alike(expected: str, value: object) -> str:
-    """Add the character that people cannot see, if the value has one."""
+    """Append a hint to the message if the value contains an invisible or look-alike character."""
     name = name_look_alike(value) if isinstance(value, str) else ""
     return f"{expected} (found {name}: retype it)" if name else expected

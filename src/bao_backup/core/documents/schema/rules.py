@@ -1,4 +1,4 @@
-"""Rules between the fields of one part of a document.
+"""Cross-field validation rules for one part of a document.
 
 A part lists its rules in `DocumentPart.rules`. The reader evaluates them, and the CRD contains them in CEL,
 the API server's expression language. Fields have their names in documents ("secretRef"). A path such as
@@ -25,15 +25,15 @@ class Condition(Value, frozen=True):
         """Whether the part satisfies the condition."""
 
     def __and__(self, other: Condition) -> Condition:
-        """Both hold."""
+        """Return the condition that both hold."""
         return Both(self, other)
 
     def __or__(self, other: Condition) -> Condition:
-        """At least one condition holds."""
+        """Return the condition that at least one holds."""
         return Either(self, other)
 
     def __invert__(self) -> Condition:
-        """The condition does not hold."""
+        """Return the negated condition."""
         return Not(self)
 
 
@@ -55,7 +55,7 @@ class OneOf(Condition, frozen=True):
     values: tuple[str, ...]
 
     def holds(self, part: Value) -> bool:
-        """Whether its value is among them."""
+        """Whether the field's value is in `values`."""
         return value_at(part, self.field) in self.values
 
 
@@ -71,7 +71,7 @@ class Matches(Condition, frozen=True):
 
 
 class Contains(Condition, frozen=True):
-    """The field's text contains another field's text, between these two texts."""
+    """The field contains the value of the field `other`, between the strings `before` and `after`."""
 
     field: str
     before: str
@@ -79,7 +79,7 @@ class Contains(Condition, frozen=True):
     after: str
 
     def holds(self, part: Value) -> bool:
-        """Whether it is found."""
+        """Whether the field contains that substring."""
         return f"{self.before}{value_at(part, self.other)}{self.after}" in str(value_at(part, self.field))
 
 
@@ -95,7 +95,7 @@ class Same(Condition, frozen=True):
 
 
 class EachKey(Condition, frozen=True):
-    """Every key of a map matches one pattern as a whole, and another one nowhere; an empty map has no key."""
+    """Every key of a map fully matches `pattern`, and none contains `excluded`. True for an empty map."""
 
     field: str
     pattern: str
@@ -128,8 +128,8 @@ class AtMost(Condition, frozen=True):
 
     def holds(self, part: Value) -> bool:
         """Whether the total is within the limit."""
-        texts = _map_at(part, self.field).items()
-        return sum(len(key) + len(value) for key, value in texts) <= self.characters
+        entries = _map_at(part, self.field).items()
+        return sum(len(key) + len(value) for key, value in entries) <= self.characters
 
 
 class Not(Condition, frozen=True):
@@ -170,7 +170,7 @@ class ExactlyOne(Condition, frozen=True):
     fields: tuple[str, ...]
 
     def given(self, part: Value) -> tuple[str, ...]:
-        """The fields that are set."""
+        """Return the fields that are set."""
         return tuple(field for field in self.fields if Given(field).holds(part))
 
     def holds(self, part: Value) -> bool:
@@ -184,30 +184,30 @@ class Rule(NamedTuple):
     #: The field to report. "" for the part itself.
     field: str
     condition: Condition
-    #: The message for people. It begins with "expected".
+    #: The error message. It begins with "expected".
     expected: str
     #: Whether it always holds while `field` is absent, so that the reader need not evaluate it then.
     only_if_given: bool = False
 
     def problem(self, part: Value) -> str:
-        """The message for this part. Empty if it satisfies the rule."""
+        """Return the error message if the part violates the rule, or else ""."""
         if self.only_if_given and not getattr(part, _attributes(type(part))[self.field]):
             return ""
         if self.condition.holds(part):
             return ""
         if isinstance(self.condition, ExactlyOne):
-            given = " and ".join(self.condition.given(part)) or "none of them"
-            return f"{self.expected}, but found {given}"
+            field_names = " and ".join(self.condition.given(part)) or "none of them"
+            return f"{self.expected}, but found {field_names}"
         return self.expected
 
 
 def only_if(path: str, condition: Condition, expected: str) -> Rule:
-    """The field at this path may only be set if the condition holds."""
+    """Return a rule that allows the field at `path` to be set only if the condition holds."""
     return Rule(path.partition(".")[0], ~Given(path) | condition, expected, only_if_given=True)
 
 
 def value_at(part: Value, path: str) -> object:
-    """The value of a field, by its name in documents. None if a part on its path is absent."""
+    """Return the value at a dotted document path, or None if a part along the path is absent."""
     value: object = part
     for name in path.split("."):
         if not isinstance(value, Value):
@@ -226,5 +226,5 @@ def _map_at(part: Value, path: str) -> Mapping[str, str]:
 
 @cache
 def _attributes(kind: type[Value]) -> Mapping[str, str]:
-    """Name in documents -> name in Python."""
+    """Map each field's name in documents to its Python attribute."""
     return dict(zip(kind.__struct_encode_fields__, kind.__struct_fields__, strict=True))

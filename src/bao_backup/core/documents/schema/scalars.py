@@ -1,8 +1,7 @@
-"""Reads the single values of documents, and describes the expected ones.
+"""Parses the scalar values of documents, and describes their types for error messages.
 
-Other ways to write a value, where they are unambiguous. The reader and the CRD accept the same ones.
-
-msgspec's description of a struct, computed once for each struct.
+Unambiguous alternative spellings, such as "10MiB" or "GCS", are accepted here and by the CRD alike.
+`struct_info` caches the msgspec type information that both are built from.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ from msgspec import Struct, inspect
 
 from bao_backup.core.catalog.selection import with_colons
 
-#: Converts a value. Raises ValueError or msgspec.ValidationError for a wrong one.
+#: Converts a value. Raises ValueError or msgspec.ValidationError for an invalid one.
 Leaf = Callable[[object], object]
 
 #: Units of a size. "10M" and "10Mb" are missing: tools disagree on the first, and the second may be bits.
@@ -26,7 +25,7 @@ _BYTES = {
     "B": 1,
     "kB": 1000,
     **{f"{letter}B": 1000**power for power, letter in enumerate("KMGT", 1)},
-    **{f"{letter}i{end}": 1024**power for power, letter in enumerate("KMGT", 1) for end in ("B", "")},
+    **{f"{letter}i{suffix}": 1024**power for power, letter in enumerate("KMGT", 1) for suffix in ("B", "")},
 }
 #: For Python and RE2.
 SIZE_PATTERN = r"^([0-9]{1,15}(?:\.[0-9]{1,6})?) ?(B|kB|[KMGT](?:B|iB|i))$"
@@ -36,20 +35,20 @@ _known: dict[type[Struct], inspect.StructType] = {}
 
 
 def leaf_of(kind: inspect.Type) -> Leaf:  # noqa: PLR0911 - one for each kind
-    """The reader for values of this type. Types with fields or items accept no single value."""
+    """Return the parser for scalars of this type. For a container type, it rejects every value."""
     match kind:
         case inspect.AnyType():
             return lambda value: value
         case inspect.BoolType():
             return _bool
-        case inspect.IntType(ge=least, le=most):
-            return _whole_number(least, most)
-        case inspect.StrType(min_length=least, max_length=most):
-            return _text(least or 0, most)
+        case inspect.IntType(ge=minimum, le=maximum):
+            return _whole_number(minimum, maximum)
+        case inspect.StrType(min_length=minimum, max_length=maximum):
+            return _text(minimum or 0, maximum)
         case inspect.EnumType(cls=cls):
             return _choice(cls)
-        case inspect.DateTimeType(tz=zoned):
-            return _moment(must_have_zone=bool(zoned))
+        case inspect.DateTimeType(tz=requires_zone):
+            return _moment(must_have_zone=bool(requires_zone))
         case _:
             return _nothing
 
@@ -65,48 +64,50 @@ def _bool(value: object) -> object:
 
 
 def _whole_number(least: int | None, most: int | None) -> Leaf:
-    def take(value: object) -> object:
+    def parse(value: object) -> object:
         if not isinstance(value, int) or isinstance(value, bool):
             raise ValueError
         if (least is not None and value < least) or (most is not None and value > most):
             raise ValueError
         return value
 
-    return take
+    return parse
 
 
 def _text(least: int, most: int | None) -> Leaf:
-    def take(value: object) -> object:
+    def parse(value: object) -> object:
         if not isinstance(value, str) or not value.isprintable():
             raise ValueError
         if len(value) < least or (most is not None and len(value) > most):
             raise ValueError
         return value
 
-    return take
+    return parse
 
 
 def any_text(value: object) -> object:
-    """Take a text with any characters."""
+    """Accept any string that can be encoded, even with unprintable characters."""
     if not isinstance(value, str):
         raise ValueError
-    value.encode()  # half a character cannot be stored
+    value.encode()  # raises for a lone surrogate, which cannot be stored
     return value
 
 
 def _choice(choices: type[Enum]) -> Leaf:
-    spelled = {spelling: each.value for each in choices for spelling in spellings_of(each.value)}
+    values_by_spelling = {
+        spelling: member.value for member in choices for spelling in spellings_of(member.value)
+    }
 
-    def take(value: object) -> object:
+    def parse(value: object) -> object:
         if not isinstance(value, str):
             raise ValueError
-        return choices(spelled.get(value))
+        return choices(values_by_spelling.get(value))
 
-    return take
+    return parse
 
 
 def _moment(*, must_have_zone: bool) -> Leaf:
-    def take(value: object) -> object:
+    def parse(value: object) -> object:
         if not isinstance(value, str | datetime):
             raise ValueError
         moment = msgspec.convert(with_colons(value) if isinstance(value, str) else value, datetime)
@@ -114,7 +115,7 @@ def _moment(*, must_have_zone: bool) -> Leaf:
             raise ValueError
         return moment
 
-    return take
+    return parse
 
 
 def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each kind
@@ -123,18 +124,19 @@ def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each ki
         case inspect.Metadata(type=inner):
             return in_words(inner)
         case inspect.UnionType(types=types):
-            return " or ".join(in_words(each) for each in types if not isinstance(each, inspect.NoneType))
+            return " or ".join(
+                in_words(member) for member in types if not isinstance(member, inspect.NoneType)
+            )
         case inspect.BoolType():
             return "true or false"
         case inspect.IntType(ge=None, le=None):
             return "an integer"
-        case inspect.IntType(ge=least, le=most):
-            return f"an integer from {least} to {most}"
-        case inspect.StrType(min_length=least, max_length=most):
-            length = "" if most is None else f" of at most {most} characters"
-            return ("a string" if not least else "a non-empty string" + "," * bool(length)) + length
+        case inspect.IntType(ge=minimum, le=maximum):
+            return f"an integer from {minimum} to {maximum}"
+        case inspect.StrType(min_length=min_length, max_length=max_length):
+            return _describe_string(min_length, max_length)
         case inspect.EnumType(cls=cls):
-            return "one of " + ", ".join(each.value for each in cls)
+            return "one of " + ", ".join(member.value for member in cls)
         case inspect.VarTupleType():
             return "a list"
         case inspect.DateTimeType():
@@ -143,23 +145,33 @@ def in_words(kind: inspect.Type) -> str:  # noqa: PLR0911 - one line for each ki
             return "an object"
 
 
+def _describe_string(min_length: int | None, max_length: int | None) -> str:
+    description = "a non-empty string" if min_length else "a string"
+    if max_length is None:
+        return description
+    comma = "," if min_length else ""
+    return f"{description}{comma} of at most {max_length} characters"
+
+
 def bytes_of(value: object) -> object:
-    """The bytes of a size such as "10MiB". Any other value is returned as it is."""
-    found = re.fullmatch(SIZE_PATTERN, value) if isinstance(value, str) else None
-    return int(Decimal(found[1]) * _BYTES[found[2]]) if found else value
+    """Convert a size such as "10MiB" to bytes. Any other value is returned unchanged."""
+    match = re.fullmatch(SIZE_PATTERN, value) if isinstance(value, str) else None
+    return int(Decimal(match[1]) * _BYTES[match[2]]) if match else value
 
 
 def spellings_of(choice: str) -> tuple[str, ...]:
-    """The choice itself, then its other usual cases: "gcs", "GCS", "Gcs"."""
-    own = str(choice)
-    return tuple(dict.fromkeys((own, own.lower(), own.upper(), own.capitalize(), _BRAND_NAMES.get(own, own))))
+    """Return an enum value, followed by its other accepted capitalisations: "gcs", "GCS", "Gcs"."""
+    text = str(choice)
+    return tuple(
+        dict.fromkeys((text, text.lower(), text.upper(), text.capitalize(), _BRAND_NAMES.get(text, text)))
+    )
 
 
 def struct_info(struct: type[Struct]) -> inspect.StructType:
-    """The struct's fields and their types.
+    """Return the struct's fields and their types, cached.
 
     `inspect.type_info` evaluates the annotations of all nested structs on every call, which takes tens of
-    milliseconds for a document. So the nested descriptions are kept, too.
+    milliseconds for a document. So the nested structs are cached too.
     """
     if struct not in _known:
         _remember(inspect.type_info(struct))
@@ -167,6 +179,7 @@ def struct_info(struct: type[Struct]) -> inspect.StructType:
 
 
 def _remember(kind: inspect.Type) -> None:
+    """Add every struct in this type to the cache, recursively."""
     match kind:
         case inspect.StructType(cls=struct, fields=fields) if struct not in _known:
             _known[struct] = kind
