@@ -1,5 +1,5 @@
-"""HTML for people: the managers' status page, and the parts that the report shares with it.
+"""HTML pages: the managers' status page and the audit report.
 
-Nothing here decides what is healthy, sends a request, or writes markup outside `templates`. Start at
-`status.py`.
+Nothing here decides what is healthy, sends a request, or writes markup outside `templates`. Start with
+`status`.
 """

@@ -1,4 +1,4 @@
-"""Fills the templates. Every value is escaped, and a page loads nothing and runs nothing."""
+"""Renders the templates. Every value is escaped, and pages load no resources and run no scripts."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ from bao_backup.core.text import age_in_words, count_in_words, duration_in_words
 _STYLE = files(__package__).joinpath("templates/style.css").read_text(encoding="utf-8")
 _DIGEST = b64encode(sha256(_STYLE.encode()).digest()).decode()
 _TIME = re.compile(r"((?<![\w/-])\d{4}-\d\d-\d\d(?: \d\d:\d\d:\d\dZ)?(?![\w-]))")
-#: The Content-Security-Policy: only the one style sheet, and the filter's form.
+#: Allows only the inline style sheet, and the filter's form.
 POLICY = f"default-src 'none'; style-src 'sha256-{_DIGEST}'; base-uri 'none'; form-action 'self'"
 
 
 def render(template: str, **values: object) -> str:
-    """The page of a template."""
+    """Render a template to HTML."""
     return _environment().get_template(template).render(values)
 
 
@@ -54,5 +54,5 @@ def _environment() -> Environment:
 
 
 def _plain(value: object) -> object:
-    """Escaping leaves control characters, and marks that turn the direction of the text around them."""
+    """Sanitise control and bidirectional characters in a string, which HTML escaping leaves intact."""
     return printable(value) if isinstance(value, str) and not isinstance(value, Markup) else value

@@ -1,4 +1,4 @@
-"""The report for an auditor as one HTML page, without scripts and without anything from elsewhere."""
+"""Renders the audit report as one self-contained HTML page without scripts."""
 
 from __future__ import annotations
 
@@ -24,8 +24,8 @@ _CHECKS = ("Time", "Check", "Result", "Server", "Signed by", "Backup", "Message"
 class _Mark(NamedTuple):
     time: datetime
     passed: bool
-    #: In percent of the report's time.
-    place: float
+    #: In percent of the report's period.
+    position: float
 
 
 def format_page(
@@ -34,29 +34,32 @@ def format_page(
     others: Mapping[str, Report | str] | None = None,
     target: str = PRIMARY,
 ) -> str:
-    """The report as HTML. The objectives are those of the document.
+    """Render the report as HTML, with the objectives of `document`.
 
-    `report` is that of `target`. `others` has the report of each other target, or why there is none.
+    `report` covers `target`. `others` maps each other target to its report, or to why there is none.
     """
     checks = report.checks
-    known = [each for each in (*report.backups, *report.deleted) if not each.unknown]
-    lanes = {"Taken": _marks(report, ((each.taken, each.good) for each in known))}
+    backups = [backup for backup in (*report.backups, *report.deleted) if not backup.unknown]
+    lanes = {"Taken": _marks(report, ((backup.taken, backup.good) for backup in backups))}
     for kind in REPORTED_KINDS:
-        lanes[kind.capitalize()] = _marks(report, ((f.time, f.passed) for _, f in checks if f.kind is kind))
-    point = report.recovery_point
+        results = ((check.time, check.passed) for _, check in checks if check.kind is kind)
+        lanes[kind.capitalize()] = _marks(report, results)
+    gap = None
+    if point := report.recovery_point:
+        gap = [share(report.since, time, report.until) for time in (point.start, point.end)]
     return render(
         "report.html",
         report=report,
         target=target,
-        of_primary=target == PRIMARY,
+        is_primary=target == PRIMARY,
         verdict=verdict_of(report, document),
         lanes=lanes,
-        gap=point and [share(report.since, each, report.until) for each in (point.start, point.end)],
+        gap=gap,
         summary=summary(report),
         tables=_tables(report),
         others=[
-            (name, "", summary(each), _tables(each)) if isinstance(each, Report) else (name, each, (), ())
-            for name, each in (others or {}).items()
+            (name, "", summary(other), _tables(other)) if isinstance(other, Report) else (name, other, (), ())
+            for name, other in (others or {}).items()
         ],
         is_bad=_is_bad,
         limits=LIMITS,
@@ -64,9 +67,12 @@ def format_page(
 
 
 def _tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequence[str]]]]:
-    """Title, columns, the number of short columns, and rows."""
+    """Return each table as (title, columns, number of short columns, rows)."""
     checks = report.checks
-    backup_rows = [(*row[:-1], each.sha256, row[-1]) for each in report.backups for row in [cells(each)]]
+    backup_rows = []
+    for backup in report.backups:
+        *leading_cells, why = cells(backup)
+        backup_rows.append((*leading_cells, backup.sha256, why))
     check_rows = [
         (
             time_in_words(finding.time),
@@ -88,14 +94,15 @@ def _tables(report: Report) -> list[tuple[str, Sequence[str], int, Sequence[Sequ
 
 
 def _marks(report: Report, results: Iterable[tuple[datetime, bool]]) -> list[_Mark]:
-    """The marks of one lane. Failures come last, so that nothing is drawn over them."""
+    """Return the marks of one timeline lane. Failures come last, so that nothing is drawn over them."""
     marks = (
         _Mark(time, passed, share(report.since, time, report.until))
-        for time, passed in sorted(results, key=lambda each: not each[1])
+        for time, passed in sorted(results, key=lambda result: not result[1])
         if time >= report.since
     )
-    # A year may have 100,000 backups: draw one dot for each place.
-    return list({(mark.place if mark.passed else mark.time): mark for mark in marks}.values())
+    # A year may have 100,000 backups, so successes at the same position share one dot.
+    unique = {(mark.position if mark.passed else mark.time): mark for mark in marks}
+    return list(unique.values())
 
 
 def _is_bad(cell: str) -> bool:

@@ -26,7 +26,7 @@ STATES = ("critical", "warning", "unknown", "healthy")
 #: A browser needs seconds for a table of 10,000 rows, and nobody reads it.
 ROWS = 100
 DELIVERIES = 10
-#: Why a backup waits, for the reasons that are no error's.
+#: Why a backup is waiting, for the reasons that have no error type.
 _WAITS = {
     "TooManyRuns": "other backups are ahead in the queue",
     "BackupRunning": "the last one is still running",
@@ -59,22 +59,24 @@ class Filter(NamedTuple):
     page: int = 1
 
     def link(self, **changes: str | int) -> str:
-        """The address of the fleet with this filter, changed. It is relative, so a proxy may add a prefix."""
+        """Return the fleet's URL with this filter and `changes`. It is relative: a proxy may add a prefix."""
         query = {"q": self.text, "state": self.state} | changes
         return "./?" + urlencode({name: value for name, value in query.items() if value})
 
 
 def fleet_page(fleet: Fleet, wanted: Filter) -> str:
-    """All clusters that match, worst first. The verdict is about all clusters, whatever the filter."""
-    states = [(_state_of(each, fleet), each) for each in fleet.clusters]
+    """Render the matching clusters, worst first. The verdict covers all clusters, whatever the filter."""
+    states = [(_state_of(cluster, fleet), cluster) for cluster in fleet.clusters]
     counts = Counter(state for state, _ in states)
-    shown = [wanted.state] if wanted.state else STATES
-    matching = [each for one in shown for state, each in states if state == one]
-    if words := wanted.text.casefold().split():
-        matching = [each for each in matching if all(map(_text_of(each).__contains__, words))]
-    pages = max(-(-len(matching) // ROWS), 1)
+    selected_states = [wanted.state] if wanted.state else STATES
+    matching: list[ClusterHealth] = []
+    for selected_state in selected_states:
+        matching += [cluster for state, cluster in states if state == selected_state]
+    if search_terms := wanted.text.casefold().split():
+        matching = [cluster for cluster in matching if _contains_all(_text_of(cluster), search_terms)]
+    pages = max((len(matching) + ROWS - 1) // ROWS, 1)
     page = min(max(wanted.page, 1), pages)
-    backed_up = [each for each in fleet.clusters if each.status.last_backup_time]
+    backed_up = [cluster for cluster in fleet.clusters if cluster.status.last_backup_time]
     return render(
         "fleet.html",
         fleet=fleet,
@@ -83,23 +85,23 @@ def fleet_page(fleet: Fleet, wanted: Filter) -> str:
         headline=_headline(fleet, counts),
         deliveries=fleet.deliveries[::-1][:DELIVERIES],
         counts={state: counts[state] for state in STATES if counts[state] or state != "unknown"},
-        oldest=min(backed_up, key=lambda each: each.status.last_backup_time or fleet.at, default=None),
+        oldest=min(backed_up, key=lambda cluster: cluster.status.last_backup_time or fleet.at, default=None),
         without_backup=len(fleet.clusters) - len(backed_up),
-        wanted=wanted._replace(page=page),
+        row_filter=wanted._replace(page=page),
         pages=pages,
         matching=len(matching),
-        rows=[_Shown.of(each, fleet) for each in matching[(page - 1) * ROWS : page * ROWS]],
+        rows=[_Shown.of(cluster, fleet) for cluster in matching[(page - 1) * ROWS : page * ROWS]],
     )
 
 
 def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], command: str) -> str:
-    """One cluster. `events` are oldest first, and `command` restores its newest good backup."""
+    """Render one cluster. `events` are oldest first, and `command` restores its newest good backup."""
     slots = read_history(cluster.status.history)
     return render(
         "cluster.html",
         fleet=fleet,
         now=fleet.at,
-        shown=_Shown.of(cluster, fleet),
+        view=_Shown.of(cluster, fleet),
         targets=targets_of(cluster.status, cluster.findings),
         slots=slots,
         charts=charts_of(slots),
@@ -110,19 +112,19 @@ def cluster_page(fleet: Fleet, cluster: ClusterHealth, events: Sequence[Event], 
 
 
 def notice_page(title: str, words: str, findings: Sequence[Finding] = ()) -> str:
-    """A page that says why it shows no cluster. `findings` are about the manager."""
-    return render("notice.html", title=title, words=words, findings=findings)
+    """Render a page that explains why no cluster is shown. `findings` are about the manager."""
+    return render("notice.html", title=title, message=words, findings=findings)
 
 
 class _Shown(NamedTuple):
-    """A cluster, with what both pages derive from it."""
+    """A cluster, with the derived values that both pages display."""
 
     cluster: ClusterHealth
     name: str
     link: str
     state: str
     #: How much of the time until the next backup is overdue has passed, in percent.
-    used: float
+    deadline_percent: float
     #: The last verification and drill that passed, scheduled or not.
     verified: datetime | None
     drilled: datetime | None
@@ -133,54 +135,60 @@ class _Shown(NamedTuple):
 
     @classmethod
     def of(cls, cluster: ClusterHealth, fleet: Fleet) -> _Shown:
-        deadline, waiting, recovery = cluster.deadline, cluster.status.waiting, ""
-        drilled, scheduled = last_drill(cluster.status), cluster.status.restore_test
-        if scheduled is not None and scheduled.last_success_time == drilled:
+        deadline = cluster.deadline
+        drilled = last_drill(cluster.status)
+        drill_status = cluster.status.restore_test
+        recovery = ""
+        if drill_status is not None and drill_status.last_success_time == drilled:
             with suppress(ConfigurationError):  # no drill has measured it
                 recovery = duration_in_words(parse_duration(cluster.status.last_recovery_duration))
+        waits_for = ""
+        if waiting := cluster.status.waiting:
+            waits_for = _WAITS.get(waiting.reason) or cause_of(waiting.reason) or waiting.message
+        query = urlencode({"namespace": cluster.namespace, "name": cluster.name}, errors="replace")
         return cls(
             cluster,
             name=cluster.place,
-            link="cluster?"
-            + urlencode({"namespace": cluster.namespace, "name": cluster.name}, errors="replace"),
+            link="cluster?" + query,
             state=_state_of(cluster, fleet),
-            used=share(deadline.start, fleet.at, deadline.end) if deadline else 0,
+            deadline_percent=share(deadline.start, fleet.at, deadline.end) if deadline else 0,
             verified=last_verification(cluster.status),
             drilled=drilled,
             recovery=recovery,
-            waits_for=_WAITS.get(waiting.reason) or cause_of(waiting.reason) or waiting.message
-            if waiting
-            else "",
+            waits_for=waits_for,
         )
 
 
 def _headline(fleet: Fleet, counts: Counter[str]) -> str:
-    """Who needs attention. The manager's own findings never hide the critical clusters."""
-    parts, total = [], count_in_words(len(fleet.clusters), "cluster")
-    own = [each for each in fleet.findings if each.code is not Code.DOCUMENT_REMOVED]
-    if own and own[0].severity == fleet.worst:
-        parts.append(f"the manager needs attention{' now' if own[0].critical else ''}")
+    """Return a sentence on what needs attention. The manager's findings never hide critical clusters."""
+    parts = []
+    total = count_in_words(len(fleet.clusters), "cluster")
+    manager_findings = [finding for finding in fleet.findings if finding.code is not Code.DOCUMENT_REMOVED]
+    if manager_findings and manager_findings[0].severity == fleet.worst:
+        parts.append(f"the manager needs attention{' now' if manager_findings[0].critical else ''}")
     if critical := counts["critical"]:
         parts.append(f"{critical} of {total} {'is' if critical == 1 else 'are'} critical")
     if warned := counts["warning"]:
-        which = f"{warned} more" if critical else f"{warned} of {total}"
-        parts.append(f"{which} {'needs' if warned == 1 else 'need'} attention")
-    if removed := [each.subject for each in fleet.findings if each.code is Code.DOCUMENT_REMOVED]:
+        subject = f"{warned} more" if critical else f"{warned} of {total}"
+        parts.append(f"{subject} {'needs' if warned == 1 else 'need'} attention")
+    if removed := [finding.subject for finding in fleet.findings if finding.code is Code.DOCUMENT_REMOVED]:
         parts.append(f"{removed[0]} {'and others are' if removed[1:] else 'is'} no longer backed up")
     text = "; ".join(parts)
     return text[:1].upper() + text[1:]
 
 
 def _deliveries_about(cluster: ClusterHealth, fleet: Fleet) -> list[Delivery]:
-    """Newest first, each with this cluster's findings alone."""
-    narrowed = (
-        each._replace(notices=tuple(notice for notice in each.notices if notice[0] == cluster.place))
-        for each in reversed(fleet.deliveries)
-    )
-    return [each for each in narrowed if each.notices][:DELIVERIES]
+    """Return the recent deliveries about this cluster, newest first, without other clusters' notices."""
+    deliveries = []
+    for delivery in reversed(fleet.deliveries):
+        notices = tuple((name, heading) for name, heading in delivery.notices if name == cluster.place)
+        if notices:
+            deliveries.append(delivery._replace(notices=notices))
+    return deliveries[:DELIVERIES]
 
 
 def _state_of(cluster: ClusterHealth, fleet: Fleet) -> str:
+    """Return the cluster's state as one of `STATES`."""
     if cluster.findings:
         return cluster.findings[0].severity.value
     stale = fleet.findings and state_of(cluster.status, (), fleet.findings) == "Unknown"
@@ -188,5 +196,9 @@ def _state_of(cluster: ClusterHealth, fleet: Fleet) -> str:
 
 
 def _text_of(cluster: ClusterHealth) -> str:
-    codes = " ".join([each.code for each in cluster.findings]) if cluster.findings else ""
+    codes = " ".join([finding.code for finding in cluster.findings]) if cluster.findings else ""
     return f"{cluster.namespace}/{cluster.name} {codes}".casefold()
+
+
+def _contains_all(text: str, terms: Sequence[str]) -> bool:
+    return all(term in text for term in terms)

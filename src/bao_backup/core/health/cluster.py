@@ -1,8 +1,7 @@
-"""The findings of one cluster, from its document, its status and the time.
+"""Computes the findings of one cluster from its document, its status and the time.
 
-The findings about the backups themselves: their age, their failures, and what their runs reported.
-
-The findings about scrubs, drills, copies and prunes: they failed, or did not succeed in time.
+They cover the document, the backups (their age, their failures and what their runs reported), credential
+expiry, and maintenance (scrubs, drills, copies and prunes that failed or are overdue). Start with `assess`.
 """
 
 from __future__ import annotations
@@ -44,7 +43,8 @@ from bao_backup.core.targets.emptied import KnownHoldings
 from bao_backup.core.text import count_in_words, time_in_words
 
 _TRIGGER = "bao-backup trigger"
-#: These end with a backup, or with the work that a manual backup repeats. The next slot may be far away.
+#: Findings that a backup resolves, or the work that a manual backup retries. The next slot may be far away,
+#: so their remedy suggests a manual run.
 ENDED_BY_RUN = frozenset(
     {
         Code.BACKUP_FAILING,
@@ -61,9 +61,9 @@ ENDED_BY_RUN = frozenset(
     }
 )
 
-#: So many failed slots in a row are critical.
+#: The number of consecutive failed slots at which the finding becomes critical.
 CRITICAL_FAILURES = 3
-#: In place of `RETRY_GRACE`, while a run is under way whose result will replace an outdated verdict.
+#: Replaces `RETRY_GRACE` while a run is in progress whose result will supersede an outdated verdict.
 RUNNING_GRACE = timedelta(minutes=5)
 
 
@@ -72,7 +72,7 @@ class Assessment(NamedTuple):
 
     #: Worst first. Empty: healthy.
     findings: tuple[Finding, ...]
-    #: Until when the findings stay the same, if nothing happens. None: for ever.
+    #: When the findings may next change through time alone. None: never.
     changes_at: datetime | None = None
     #: When the next backup is overdue. None without a schedule.
     deadline: Deadline | None = None
@@ -86,43 +86,45 @@ def assess(
     problems: Sequence[Problem] = (),
     known_since: datetime | None = None,
 ) -> Assessment:
-    """Find what is wrong with a cluster's backups.
+    """Compute a cluster's findings, and when they may next change.
 
     Args:
-        document: the valid document that is in force. None if there is none.
+        document: the valid document in effect, or None.
         status: `status.backup`.
-        now: the time.
-        problems: those of the newest document. The status has them, too, once a manager wrote it.
-        known_since: since when the document exists, for what the status has no time for. Default: now.
+        now: the current time.
+        problems: the validation problems of the newest document. The status also has them, once written.
+        known_since: when the document appeared; used if the status has no `firstSeen`. Default: now.
     """
-    begun = status.first_seen or known_since or now
+    first_seen = status.first_seen or known_since or now
     backup = document.spec.backup if document else None
-    present = list(_document_findings(document, status, problems, begun))
-    timed: list[Finding] = []
-    moments: list[datetime] = []
-    deadline, schedule = None, schedule_of(document, status)
-    objectives = judge_objectives(backup, schedule, status, begun)
+    current = list(_document_findings(document, status, problems, first_seen))
+    timed: list[Finding] = []  # each applies from its `since`, which may be in the future
+    change_times: list[datetime] = []
+    deadline = None
+    schedule = schedule_of(document, status)
+    objectives = judge_objectives(backup, schedule, status, first_seen)
     if schedule is not None:
         deadline = objectives[Subject.BACKUP].deadline
-        quiet = {each: quiet_until(each, schedule, now) for each in status.expiries}
-        near = (each for each, until in quiet.items() if until is None)
-        timed += (overdue(status, deadline), *expiry_findings(near, schedule, status.first_seen, now))
-        moments += filter(None, quiet.values())
+        recheck_times = {expiry: quiet_until(expiry, schedule, now) for expiry in status.expiries}
+        expiring_soon = (expiry for expiry, recheck_at in recheck_times.items() if recheck_at is None)
+        timed.append(overdue(status, deadline))
+        timed += expiry_findings(expiring_soon, schedule, status.first_seen, now)
+        change_times += filter(None, recheck_times.values())
     if document is None or backup is not None:
-        present += backup_findings(backup, status, begun)
+        current += backup_findings(backup, status, first_seen)
     if backup is not None:
-        failed, late = upkeep_findings(backup, status, objectives, begun)
-        present += failed
-        timed += late
-    # Of two findings about one subject, the later one replaces the earlier one.
-    due = {(each.code, each.subject): each for each in timed if each.since <= now}
-    moments += (each.since for each in timed if each.since > now)
-    findings = map(_with_last_step, (*present, *due.values()))
-    return Assessment(worst_first(findings), min(moments, default=None), deadline)
+        maintenance = upkeep_findings(backup, status, objectives, first_seen)
+        current += maintenance.failed
+        timed += maintenance.overdue
+    # If two findings have the same code and subject, the later one wins.
+    due = {(finding.code, finding.subject): finding for finding in timed if finding.since <= now}
+    change_times += (finding.since for finding in timed if finding.since > now)
+    findings = map(_with_last_step, (*current, *due.values()))
+    return Assessment(worst_first(findings), min(change_times, default=None), deadline)
 
 
 def _with_last_step(finding: Finding) -> Finding:
-    """Add to the remedy how to make the manager look again."""
+    """Append "then run bao-backup trigger" to the remedy if a run resolves the finding."""
     if finding.code not in ENDED_BY_RUN or _TRIGGER in finding.remedy:
         return finding
     return replace(finding, remedy=f"{finding.remedy}; then run {_TRIGGER}")
@@ -131,31 +133,32 @@ def _with_last_step(finding: Finding) -> Finding:
 def _document_findings(
     document: OpenBaoCluster | None, status: BackupStatus, problems: Sequence[Problem], begun: datetime
 ) -> Iterator[Finding]:
-    valid = status.condition("DocumentValid")
-    refused = valid if valid is not None and valid.status == "False" else None
-    if problems or refused is not None or document is None:
+    """Yield the findings about a document that is invalid, incomplete, suspicious or suspended."""
+    validity = status.condition("DocumentValid")
+    rejection = validity if validity is not None and validity.status == "False" else None
+    if problems or rejection is not None or document is None:
         # Only the manager knows what the installer allows, so its verdict counts, too.
         ready = status.condition("BackupReady")
-        stopped = document is None or (ready is not None and ready.reason == "InvalidDocument")
-        message = describe_problems(problems) + (
-            "" if stopped else "; the last valid version remains in effect"
-        )
-        if not problems:
-            message = refused.message if refused else "the document is not valid"
-        since = refused.last_transition_time if refused else begun
-        yield found(Code.INVALID_DOCUMENT, since, message, critical=stopped)
+        backups_stopped = document is None or (ready is not None and ready.reason == "InvalidDocument")
+        if problems:
+            note = "" if backups_stopped else "; the last valid version remains in effect"
+            message = describe_problems(problems) + note
+        else:
+            message = rejection.message if rejection else "the document is not valid"
+        since = rejection.last_transition_time if rejection else begun
+        yield found(Code.INVALID_DOCUMENT, since, message, critical=backups_stopped)
     if document is None:
         return
-    since = valid.last_transition_time if valid is not None and refused is None else begun
+    since = validity.last_transition_time if validity is not None and rejection is None else begun
     mistakes = describe_problems(document.warnings)
     if document.spec.backup is None:
-        meant = any("spec.backup" in each.expected for each in document.warnings)
-        # A cluster of another operator may be meant to have no backups.
-        if meant or not document.status.phase:
+        backups_intended = any("spec.backup" in warning.expected for warning in document.warnings)
+        # A cluster of another operator may deliberately have no backups.
+        if backups_intended or not document.status.phase:
             message = "; ".join(
                 filter(None, ("the document has no spec.backup: nothing is backed up", mistakes))
             )
-            yield found(Code.NOT_CONFIGURED, since, message, critical=meant)
+            yield found(Code.NOT_CONFIGURED, since, message, critical=backups_intended)
         return
     if mistakes:
         yield found(Code.PROBABLE_MISTAKE, since, mistakes)
@@ -169,8 +172,9 @@ def _document_findings(
 
 
 def overdue(status: BackupStatus, deadline: Deadline) -> Finding:
-    """The finding that holds from the end of the deadline."""
-    start, end = time_in_words(deadline.start), time_in_words(deadline.end)
+    """Build the `BackupOverdue` finding, which applies from the end of the deadline."""
+    start = time_in_words(deadline.start)
+    end = time_in_words(deadline.end)
     message = f"no backup has succeeded yet; the first one was expected by {end}"
     if status.last_backup_time:
         message = f"the last good backup was taken at {start}; the next one was expected by {end}"
@@ -178,9 +182,10 @@ def overdue(status: BackupStatus, deadline: Deadline) -> Finding:
 
 
 def quiet_until(expiry: Expiry, schedule: Schedule, now: datetime) -> datetime | None:
-    """A time before which the credential raises no finding. None if it may have one now.
+    """Return a time before which the credential raises no finding, or None if it may raise one now.
 
-    Most end in months or years. The slots that far ahead are slow to find, and these here are cached.
+    This is a fast path. Most credentials expire in months or years, and slots that far ahead are slow to
+    find, whereas the next two are cached.
     """
     if expiry.renewed is not None or expiry.time - NOTICE <= now:
         return None
@@ -191,20 +196,21 @@ def quiet_until(expiry: Expiry, schedule: Schedule, now: datetime) -> datetime |
 def expiry_findings(
     expiries: Iterable[Expiry], schedule: Schedule, first_seen: datetime | None, now: datetime
 ) -> Iterator[Finding]:
-    """For each credential that ends: a warning, and then a critical finding. Each holds from its `since`."""
+    """Yield a warning and a critical finding for each expiring credential. Each applies from its `since`."""
     for expiry in expiries:
-        warned = warn_from(expiry, schedule)
-        if warned is None:
+        warn_at = warn_from(expiry, schedule)
+        if warn_at is None:
             continue
         message = f"{expiry.name} is valid until {time_in_words(expiry.time)}"
-        # After the last slot before the end, no scheduled backup can succeed.
-        last_slot = schedule.latest_between(warned, expiry.time) or warned
-        # It began no earlier than the manager knew of it. A clock that was ahead must not delay it.
-        known = [each for each in (expiry.seen, first_seen) if each is not None and each <= now]
-        for since, critical in ((warned, False), (last_slot, True)):
+        # After the last slot before the expiry, no scheduled backup can succeed.
+        last_slot = schedule.latest_between(warn_at, expiry.time) or warn_at
+        # The finding begins no earlier than the manager learned of the expiry. Future times are ignored, so
+        # that a clock that was ahead does not delay it.
+        seen_times = [time for time in (expiry.seen, first_seen) if time is not None and time <= now]
+        for since, critical in ((warn_at, False), (last_slot, True)):
             yield found(
                 Code.CREDENTIAL_EXPIRING,
-                max((since, *known)),
+                max((since, *seen_times)),
                 message,
                 critical=critical,
                 remedy=expiry.remedy,
@@ -213,14 +219,16 @@ def expiry_findings(
 
 
 def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: datetime) -> Iterator[Finding]:
-    """What runs and checks reported. `backup` is None if the document is not valid."""
+    """Yield the findings that backup runs and checks reported. `backup` is None for an invalid document."""
     yield from _failing(status, begun)
     for condition in status.conditions:
         code, _, target = condition.type.partition("-")
         if code in {INVENTORY_DROPPED, CLUSTER_FORKED} and condition.status == "True":
-            since, causes = condition.last_transition_time, (backup_named_in(condition.message),)
+            since = condition.last_transition_time
+            causes = (backup_named_in(condition.message),)
             yield found(Code(code), since, condition.message, subject=target, causes=causes)
-    if (stopped := status.condition("EncryptionStopped")) is not None and stopped.status == "True":
+    stopped = status.condition("EncryptionStopped")
+    if stopped is not None and stopped.status == "True":
         yield found(Code.ENCRYPTION_STOPPED, stopped.last_transition_time, stopped.message)
     targets = {"", *backup.target_names} if backup else None
     losses = list(
@@ -230,12 +238,13 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
     for condition in status.conditions:
         if condition.status != "False":
             continue
-        since, message = condition.last_transition_time, condition.message
+        since = condition.last_transition_time
+        message = condition.message
         if condition.type == "KeysProven":
             yield found(Code.KEYS_NOT_PROVEN, since, message)
         elif condition.type == PRIMARY_WORKS:
             yield found(Code.PRIMARY_TARGET_FAILING, since, message, reason=condition.reason)
-        # A backup that succeeded later has proven the configuration, and no check would say so.
+        # A later successful backup shows that the configuration works, but does not update the condition.
         elif condition.type == "ConfigurationProven" and (status.last_backup_time or since) <= since:
             yield found(Code.CHECK_FAILED, since, f"{condition.reason}: {message}", reason=condition.reason)
         # The condition stays when the retention is removed, or moves to `prune`.
@@ -249,16 +258,19 @@ def backup_findings(backup: BackupSpec | None, status: BackupStatus, begun: date
 def loss_findings(
     holdings: Iterable[KnownHoldings], unnamed: str = "the primary target"
 ) -> Iterator[Finding]:
-    """A finding for each target that has lost all its backups."""
-    for known in holdings:
-        if known.lost_at is not None:
+    """Yield a finding for each target that has lost all its backups."""
+    for entry in holdings:
+        if entry.lost_at is not None:
             yield found(
-                Code.BACKUPS_MISSING, known.lost_at, known.describe_loss(unnamed), subject=known.target
+                Code.BACKUPS_MISSING, entry.lost_at, entry.describe_loss(unnamed), subject=entry.target
             )
 
 
 def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:
-    ready, waiting, failures = status.condition("BackupReady"), status.waiting, status.consecutive_failures
+    """Yield `BackupFailing` if the last backup failed, or a backup could not start."""
+    ready = status.condition("BackupReady")
+    waiting = status.waiting
+    failures = status.consecutive_failures
     since = ready.last_transition_time if ready is not None and ready.status == "False" else None
     if failures:
         why = f"{status.last_failure_reason}: {status.last_failure_message}"
@@ -270,14 +282,16 @@ def _failing(status: BackupStatus, begun: datetime) -> Iterator[Finding]:
             reason=status.last_failure_reason,
         )
     elif obstacle := obstacle_of(status):
-        still = waiting is not None and waiting.reason == obstacle.reason
-        what = "is due and cannot start" if still else "could not start, and none has succeeded since"
-        message = f"a backup {what}; {obstacle.reason}: {obstacle.message}"
+        is_still_blocked = waiting is not None and waiting.reason == obstacle.reason
+        situation = (
+            "is due and cannot start" if is_still_blocked else "could not start, and none has succeeded since"
+        )
+        message = f"a backup {situation}; {obstacle.reason}: {obstacle.message}"
         yield found(Code.BACKUP_FAILING, obstacle.last_transition_time, message, reason=obstacle.reason)
 
 
 def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
-    """Whether the finding is one slot's first mishap, which the slot's own retry may yet repair in time."""
+    """Whether the finding is a first failure that the slot's retry may still resolve in time."""
     if finding.code is not Code.BACKUP_FAILING or status.consecutive_failures > 1:
         return False
     attempt = status.deferred or status.attempt
@@ -285,33 +299,37 @@ def awaits_retry(finding: Finding, status: BackupStatus, now: datetime) -> bool:
         attempt = None
     if status.consecutive_failures:
         since = status.last_failure_time or finding.since
-        retried = (
+        retry_expected = (
             attempt is not None and attempt.counted and (attempt.retry_at or since) < since + RETRY_GRACE
         )
     else:
-        since, due, following = finding.since, status.waiting or attempt, status.next_scheduled_backup
-        scheduled = due is not None and due.trigger is Trigger.SCHEDULED
-        retried = scheduled and following is not None and following > since + FIRST_RETRY
-    outdated = not status.consecutive_failures or is_of_server(finding.reason)
-    running = attempt is not None and attempt.under_way and status.waiting is None
-    return retried and abs(now - since) < (RUNNING_GRACE if running and outdated else RETRY_GRACE)
+        since = finding.since
+        pending = status.waiting or attempt
+        next_slot = status.next_scheduled_backup
+        is_scheduled = pending is not None and pending.trigger is Trigger.SCHEDULED
+        retry_expected = is_scheduled and next_slot is not None and next_slot > since + FIRST_RETRY
+    is_outdated = not status.consecutive_failures or is_of_server(finding.reason)
+    is_running = attempt is not None and attempt.under_way and status.waiting is None
+    grace = RUNNING_GRACE if is_running and is_outdated else RETRY_GRACE
+    return retry_expected and abs(now - since) < grace
 
 
 class UpkeepFindings(NamedTuple):
-    """The findings about all scheduled work beside the backups."""
+    """The findings about scrubs, drills, copies and prunes."""
 
     failed: list[Finding]
-    #: Each holds from its `since`.
+    #: Each applies from its `since`, which may be in the future.
     overdue: list[Finding]
 
 
 def upkeep_findings(
     backup: BackupSpec, status: BackupStatus, objectives: Mapping[Subject, Objective], begun: datetime
 ) -> UpkeepFindings:
-    """The findings of each kind that has a schedule or an objective."""
+    """Return the findings of each maintenance task that has a schedule or an objective."""
     findings = UpkeepFindings([], [])
     for kind in kinds_of(backup, status):
-        spec, known = kind.spec(backup), kind.status_in(status) or UpkeepStatus()
+        spec = kind.spec(backup)
+        task_status = kind.status_in(status) or UpkeepStatus()
         condition = status.condition(kind.condition)
         if spec is not None and condition and condition.status == "False" and condition.reason != "Overdue":
             code = Code(f"{kind.event}Failed")
@@ -320,39 +338,40 @@ def upkeep_findings(
                 code, since, kind.words, condition.reason, condition.message, subject=kind.target
             )
             findings.failed.append(replace(failed, remedy=_remedy(failed, kind, backup, status)))
-        if not kind.target and (subject := SUBJECT_OF_TASK.get(kind.task)) and subject in objectives:
+        subject = None if kind.target else SUBJECT_OF_TASK.get(kind.task)
+        if subject and subject in objectives:
             findings.overdue.append(_overdue(kind, subject, objectives[subject], scheduled=spec is not None))
         elif spec is not None:
-            deadline = upkeep_deadline(spec, backup.time_zone, known, begun)
+            deadline = upkeep_deadline(spec, backup.time_zone, task_status, begun)
             if kind.task is Task.COPY and spec.every_successful_backups:
-                if (stored := _uncopied_backup_time(status, known)) is None:
+                if (backup_time := _uncopied_backup_time(status, task_status)) is None:
                     continue
                 # A manual backup needs its copy, too, long before the next slot.
-                deadline = deadline._replace(end=min(deadline.end, stored + UPKEEP_GRACE))
-            expected = Objective(known.last_success_time, deadline)
-            findings.overdue.append(_overdue(kind, kind.words, expected, scheduled=True))
+                deadline = deadline._replace(end=min(deadline.end, backup_time + UPKEEP_GRACE))
+            objective = Objective(task_status.last_success_time, deadline)
+            findings.overdue.append(_overdue(kind, kind.words, objective, scheduled=True))
     return findings
 
 
 def _remedy(failed: Finding, kind: Upkeep, backup: BackupSpec, status: BackupStatus) -> str:
-    """The remedy in the terms of the cluster's document, and for the targets that it has."""
+    """Return the remedy for a failed maintenance task, adapted to the cluster's document and targets."""
     if not needs_repair(failed.code, failed.reason):
         return for_cluster_document(failed.remedy)
     last = status.last_successful_backup
     source = last.target if last and last.target != kind.target else ""
-    target = source if kind.task is Task.COPY else kind.target
-    # The copy that failed has left its own target without this backup.
-    lacking = (kind.target or COPY) if kind.task is Task.COPY else ""
-    others = [secondary.name for secondary in backup.secondaries if secondary.name != lacking]
-    return remedy_of_damage(failed.message, target, others, backup)
+    damaged_target = source if kind.task is Task.COPY else kind.target
+    # The destination of the failed copy does not have this backup.
+    destination = (kind.target or COPY) if kind.task is Task.COPY else ""
+    repair_sources = [secondary.name for secondary in backup.secondaries if secondary.name != destination]
+    return remedy_of_damage(failed.message, damaged_target, repair_sources, backup)
 
 
 def _uncopied_backup_time(status: BackupStatus, copy: UpkeepStatus) -> datetime | None:
-    """The time of the last backup, unless there is none, or a copy that began after it has succeeded."""
+    """Return the time of the last backup, or None if there is none or a later copy has succeeded."""
     succeeded = copy.active is None and copy.last is not None and copy.last.outcome == "Passed"
-    return (
-        None if succeeded and copy.last_backup_count >= status.successful_backups else status.last_backup_time
-    )
+    if succeeded and copy.last_backup_count >= status.successful_backups:
+        return None
+    return status.last_backup_time
 
 
 def _overdue(kind: Upkeep, what: str, objective: Objective, *, scheduled: bool) -> Finding:

@@ -25,7 +25,8 @@ from bao_backup.core.retention.continuity import AFTER_RESTORE, FORK_ADVICE, adv
 from bao_backup.core.values import Moment, Value
 
 _LONGEST_MESSAGE = 1000
-_MOST_CAUSES, _LONGEST_CAUSE = 20, 200
+_MOST_CAUSES = 20
+_LONGEST_CAUSE = 200
 
 
 class Severity(StrEnum):
@@ -85,12 +86,13 @@ class Code(StrEnum):
 class CodeFacts(NamedTuple):
     """What all findings of a code have in common."""
 
-    #: The severities that they may have, the usual one first.
+    #: The possible severities, the default first.
     severities: tuple[Severity, ...]
     remedy: str
 
 
-_WARNING, _CRITICAL = (Severity.WARNING,), (Severity.CRITICAL,)
+_WARNING = (Severity.WARNING,)
+_CRITICAL = (Severity.CRITICAL,)
 _EITHER = _WARNING + _CRITICAL
 
 CODES = {
@@ -149,27 +151,28 @@ CODES = {
     Code.STALE_STANDBYS: CodeFacts(_WARNING, "restart the standbys now, one at a time; do not restore again"),
     Code.RUN_WARNING: CodeFacts(_WARNING, "follow the advice in the warning; the run's log has the details"),
 }
-#: Nothing shows a manager when these end. So they are only told, once, and count in no health.
+#: A manager cannot detect when these are resolved. They are notified once, and do not affect health.
 TOLD_ONCE = frozenset({Code.RESTORE_FAILED, Code.RESTORE_UNFINISHED, Code.STALE_STANDBYS, Code.RUN_WARNING})
 #: The findings of work that reads stored backups.
 _OF_READING = {Code.SCRUB_FAILED, Code.VERIFY_FAILED, Code.DRILL_FAILED, Code.COPY_FAILED}
 _RANKS = {code: rank for rank, code in enumerate(Code)}
 
 
-#: Adds to the commands in a text the options that select a cluster, given as NAMESPACE/NAME, and its manager.
+#: Takes a text and a cluster's NAMESPACE/NAME. Returns the text with options added to its commands that
+#: select the cluster and its manager.
 CompleteCommands = Callable[[str, str], str]
 
 
 def as_written(text: str, _cluster: str) -> str:
-    """The `CompleteCommands` of a program without a command line."""
+    """Return the text unchanged: the `CompleteCommands` for programs without a command line."""
     return text
 
 
 class Finding(Value, frozen=True, kw_only=True):
-    """Something that a person must act on. Create it with `found`.
+    """A problem that a user must act on. Create it with `build_finding`.
 
-    Within a cluster, or the manager, `code` and `subject` identify it. No field changes by time alone, so
-    a message never says "3 hours ago".
+    Within a cluster, or the manager, `code` and `subject` identify it. No field depends on the current time,
+    so a message never says "3 hours ago".
     """
 
     code: Code
@@ -177,11 +180,12 @@ class Finding(Value, frozen=True, kw_only=True):
     since: Moment
     message: str
     remedy: str
-    #: Tells findings of one code apart: the credential, the receiver. Usually empty.
+    #: Distinguishes findings with the same code, e.g. by credential or receiver. Usually empty.
     subject: str = ""
     #: Why the work failed or cannot start, as in docs/reference/errors.md. Empty for other findings.
     reason: str = ""
-    #: Its parts, where it has several: files, backups. A new one is news, as is otherwise a new reason.
+    #: The affected items, such as files or backups. A new cause triggers a new notification; without causes,
+    #: a new reason does.
     causes: tuple[str, ...] = ()
 
     @property
@@ -201,9 +205,9 @@ def found(
     reason: str = "",
     causes: Iterable[str] = (),
 ) -> Finding:
-    """A finding with the code's usual severity, and the remedy of its reason or else of its code.
+    """Build a finding. Severity and remedy default to those of its reason or code.
 
-    Its texts become one printable line each.
+    Each text is reduced to one printable line.
     """
     facts = CODES[code]
     if code is Code.INVENTORY_DROPPED and AFTER_RESTORE in message:
@@ -216,7 +220,7 @@ def found(
         remedy=one_line(remedy) or _usual_remedy(code, reason, message, subject),
         subject=one_line(subject),
         reason=one_line(reason),
-        causes=tuple(one_line(each[-_LONGEST_CAUSE:]) for each in islice(causes, _MOST_CAUSES)),
+        causes=tuple(one_line(cause[-_LONGEST_CAUSE:]) for cause in islice(causes, _MOST_CAUSES)),
     )
 
 
@@ -234,7 +238,7 @@ def _usual_remedy(code: Code, reason: str, message: str, subject: str) -> str:
 
 
 def with_commands(finding: Finding, cluster: str, complete: CompleteCommands) -> Finding:
-    """The finding with commands that work when pasted. `cluster` is NAMESPACE/NAME, or empty."""
+    """Return the finding with commands that work when pasted. `cluster` is NAMESPACE/NAME, or empty."""
     return replace(
         finding, message=complete(finding.message, cluster), remedy=complete(finding.remedy, cluster)
     )
@@ -250,16 +254,16 @@ def failure(
     urgent: bool = False,
     subject: str = "",
 ) -> Finding:
-    """The finding that work failed. Damage and `urgent` work are critical, where the code can be."""
+    """Build the finding for failed work. Damage and `urgent` work are critical, if the code allows it."""
     damaged = is_damage(code, reason)
     critical = (damaged or urgent) and Severity.CRITICAL in CODES[code].severities
     found_by = f" (found by the {work})" if subject else ""
-    what = f"a stored backup is damaged{found_by}" if damaged else f"the last {work} failed"
+    summary = f"a stored backup is damaged{found_by}" if damaged else f"the last {work} failed"
     causes = _damaged_backups(message) if damaged else ()
     return found(
         code,
         since,
-        f"{what}; {reason}: {message}",
+        f"{summary}; {reason}: {message}",
         critical=critical,
         reason=reason,
         causes=causes,
@@ -268,29 +272,33 @@ def failure(
 
 
 def _damaged_backups(message: str) -> Iterator[str]:
-    """The backup that a result names, and a number for each further one that it counts."""
+    """Yield the backup that the message names, then a placeholder for each of its "N more failed"."""
     yield backup_named_in(message)
-    more = re.search(r"; (\d{1,9}) more failed$", message)
-    yield from (f"backup {number + 2}" for number in range(int(more[1]) if more else 0))
+    match = re.search(r"; (\d{1,9}) more failed$", message)
+    if match:
+        for index in range(int(match[1])):
+            yield f"backup {index + 2}"
 
 
 def is_damage(code: str, reason: str) -> bool:
-    """Whether such a finding is about a stored backup that is bad."""
+    """Whether this code and reason mean that a stored backup is damaged."""
     return code in _OF_READING and reason in DAMAGE
 
 
 def needs_repair(code: str, reason: str) -> bool:
-    """Whether such a finding is about a stored backup that is bad, or of which only the receipt is left."""
+    """Whether this code and reason mean that a stored backup is damaged, or only its receipt is left."""
     lost = reason == ObjectNotFoundError.reason and code in {Code.SCRUB_FAILED, Code.VERIFY_FAILED}
     return lost or is_damage(code, reason)
 
 
 def worst_first(findings: Iterable[Finding]) -> tuple[Finding, ...]:
-    """The findings, critical ones first."""
-    return tuple(sorted(findings, key=lambda each: (not each.critical, _RANKS[each.code], each.subject)))
+    """Sort findings by severity, critical first, then by code and subject."""
+    return tuple(
+        sorted(findings, key=lambda finding: (not finding.critical, _RANKS[finding.code], finding.subject))
+    )
 
 
 def worst_of(findings: Iterable[Finding]) -> Severity | None:
-    """The highest severity. None without findings: that is healthy."""
-    severities = {each.severity for each in findings}
+    """Return the highest severity, or None (healthy) if there are no findings."""
+    severities = {finding.severity for finding in findings}
     return Severity.CRITICAL if Severity.CRITICAL in severities else next(iter(severities), None)

@@ -1,10 +1,10 @@
-"""The health of everything that one manager is responsible for.
+"""The health of a fleet: one manager and all its clusters.
 
-The clusters that a manager backs up, remembered so that none can vanish unnoticed.
+The roster records which clusters the manager backs up, so that none can vanish unnoticed. A deliberate
+deletion looks like an accidental one, so both raise a finding, which expires by itself.
 
-Nobody can tell a deliberate deletion from an accident. So the finding comes for both, and ends by itself.
-
-A manager's findings about itself, as the text that it leaves for commands: on its Lease, or in a file.
+`encode_findings` serialises the manager's own findings, which it publishes for commands on its Lease or in a
+file.
 """
 
 from __future__ import annotations
@@ -24,12 +24,14 @@ from bao_backup.core.health.finding import Code, Finding, Severity, found, worst
 from bao_backup.core.health.objectives import Deadline
 from bao_backup.core.values import Moment, Value
 
-#: Editors and `kubectl replace --force` delete a document for a moment.
+#: How long a document may be missing. Editors and `kubectl replace --force` delete it briefly.
 GRACE = timedelta(seconds=5)
-#: Long enough for a ping and for monitoring to notice, and for a daily check.
-CRITICAL_FOR, FINDING_FOR = timedelta(hours=1), timedelta(hours=24)
+#: How long a removal is critical: long enough for a ping and for monitoring to notice.
+CRITICAL_FOR = timedelta(hours=1)
+#: How long a removal is a finding: long enough for a daily check.
+FINDING_FOR = timedelta(hours=24)
 
-#: The text must fit into an annotation.
+#: The encoded findings must fit into an annotation.
 MOST_PUBLISHED = 20
 
 
@@ -44,7 +46,7 @@ class ClusterHealth(NamedTuple):
     findings: tuple[Finding, ...]
     #: When the next backup is overdue. None without a schedule.
     deadline: Deadline | None
-    #: Returns the valid document in force, or None. It may parse it: do not call it for every cluster.
+    #: Returns the valid document in effect, or None. It may have to parse: do not call it for every cluster.
     read_document: Callable[[], OpenBaoCluster | None]
     #: The receivers that the document chose.
     notify: tuple[str, ...] = ()
@@ -60,9 +62,9 @@ class Delivery(NamedTuple):
 
     time: datetime
     receiver: str
-    #: NAMESPACE/NAME, or empty for the manager, and a heading: one for each finding in it.
+    #: A (cluster, heading) pair for each finding. The cluster is NAMESPACE/NAME, or empty for the manager.
     notices: tuple[tuple[str, str], ...]
-    #: Why it was not accepted. Empty: it was.
+    #: Why the delivery failed. Empty on success.
     error: str = ""
 
 
@@ -74,29 +76,31 @@ class Fleet(NamedTuple):
     clusters: tuple[ClusterHealth, ...] = ()
     #: About the manager itself, and about files that belong to no cluster. Worst first.
     findings: tuple[Finding, ...] = ()
-    #: False while the manager starts, or another replica leads: a missing finding then says nothing.
+    #: False while the manager starts, or another replica leads. The absence of a finding then means nothing.
     leads: bool = True
     #: The last notifications of this process, oldest first.
     deliveries: tuple[Delivery, ...] = ()
-    #: NAMESPACE/NAME of a cluster, and what its receivers are told once.
+    #: (NAMESPACE/NAME, finding) pairs that the cluster's receivers are notified of once.
     told_once: tuple[tuple[str, Finding], ...] = ()
-    #: NAMESPACE/NAME of a cluster, and what a command could not find out about its manager.
+    #: (NAMESPACE/NAME, message) pairs: what a command could not check about the cluster's manager.
     unchecked: tuple[tuple[str, str], ...] = ()
 
     @property
     def worst(self) -> Severity | None:
         """The highest severity of all findings. None: healthy."""
-        return worst_of((*self.findings, *(each for cluster in self.clusters for each in cluster.findings)))
+        return worst_of(
+            (*self.findings, *(finding for cluster in self.clusters for finding in cluster.findings))
+        )
 
 
 class Member(Value, frozen=True, kw_only=True):
-    """What is remembered of a cluster."""
+    """The saved state of one cluster in the roster."""
 
     #: The receivers that its last usable document chose.
     notify: tuple[str, ...] = ()
     #: Whether its backups were switched off already.
     stopped: bool = False
-    #: Since when it is missing, and whether that is a finding yet.
+    #: When the cluster went missing, and whether that has become a finding yet.
     left: Moment | None = None
     announced: bool = False
 
@@ -106,61 +110,64 @@ Roster = dict[str, Member]
 
 
 def follow(roster: Roster, fleet: Fleet) -> Roster:
-    """The roster with the fleet's clusters. The others leave it, after their finding."""
-    now, after = fleet.at.replace(microsecond=0), Roster()
+    """Return the roster updated from the fleet. A missing cluster stays until its finding expires."""
+    now = fleet.at.replace(microsecond=0)
+    updated = Roster()
     for cluster in fleet.clusters:
-        known = roster.get(cluster.place)
+        previous = roster.get(cluster.place)
         # Without a schedule and without a finding, it is another operator's cluster that wants no backups.
-        if cluster.deadline is not None or (known is not None and cluster.findings):
-            after[cluster.place] = _member(cluster, known)
-    for place in roster.keys() - after.keys():
-        member = roster[place]
-        if member.left is None or member.left > now:  # the clock may have been set back
-            after[place] = replace(member, left=now)
-        elif not member.announced and now - member.left >= GRACE:
-            after[place] = replace(member, left=now, announced=True)
-        elif now - member.left < FINDING_FOR:
-            after[place] = member
-    return after
+        if cluster.deadline is not None or (previous is not None and cluster.findings):
+            updated[cluster.place] = _member(cluster, previous)
+    for name in roster.keys() - updated.keys():
+        entry = roster[name]
+        if entry.left is None or entry.left > now:  # the clock may have been set back
+            updated[name] = replace(entry, left=now)
+        elif not entry.announced and now - entry.left >= GRACE:
+            updated[name] = replace(entry, left=now, announced=True)
+        elif now - entry.left < FINDING_FOR:
+            updated[name] = entry
+    return updated
 
 
 def removals(roster: Roster, now: datetime) -> Iterator[tuple[str, Finding]]:
-    """The clusters that have left, each with its finding."""
-    for place, member in roster.items():
-        if member.announced and member.left is not None:
-            message = f"{place} is no longer backed up: its document or its spec.backup was removed"
-            critical = not member.stopped and now - member.left < CRITICAL_FOR
-            yield place, found(Code.DOCUMENT_REMOVED, member.left, message, critical=critical)
+    """Yield NAMESPACE/NAME and a `DocumentRemoved` finding for each removed cluster."""
+    for name, entry in roster.items():
+        if entry.announced and entry.left is not None:
+            message = f"{name} is no longer backed up: its document or its spec.backup was removed"
+            critical = not entry.stopped and now - entry.left < CRITICAL_FOR
+            yield name, found(Code.DOCUMENT_REMOVED, entry.left, message, critical=critical)
 
 
 def _member(cluster: ClusterHealth, known: Member | None) -> Member:
-    codes = {each.code for each in cluster.findings}
+    """Build a cluster's roster entry. An unusable document without receivers keeps the previous ones."""
+    codes = {finding.code for finding in cluster.findings}
     unusable = not codes.isdisjoint({Code.INVALID_DOCUMENT, Code.NOT_CONFIGURED})
     notify = cluster.notify or (known.notify if known is not None and unusable else ())
     return Member(notify=notify, stopped=not codes.isdisjoint({Code.SUSPENDED, Code.NOT_CONFIGURED}))
 
 
 def encode_findings(findings: Sequence[Finding]) -> str:
-    """The first findings, each as a line of JSON. Empty without findings."""
-    return "\n".join(msgspec.json.encode(each).decode() for each in findings[:MOST_PUBLISHED])
+    """Encode up to `MAX_PUBLISHED_FINDINGS` findings as JSON lines."""
+    return "\n".join(msgspec.json.encode(finding).decode() for finding in findings[:MOST_PUBLISHED])
 
 
 def decode_findings(text: str) -> list[Finding]:
-    """The findings of such a text, without those that this release does not know."""
+    """Decode the output of `encode_findings`, skipping lines that this release cannot read."""
     findings = []
     for line in text.split("\n")[:MOST_PUBLISHED]:
         with suppress(msgspec.MsgspecError, RecursionError):
-            each = msgspec.json.decode(line, type=Finding)
-            if is_bounded(each.since):
-                more = {"remedy": each.remedy, "subject": each.subject, "reason": each.reason}
+            decoded = msgspec.json.decode(line, type=Finding)
+            if is_bounded(decoded.since):
                 findings.append(
                     found(
-                        each.code,
-                        each.since,
-                        each.message,
-                        critical=each.critical,
-                        causes=each.causes,
-                        **more,
+                        decoded.code,
+                        decoded.since,
+                        decoded.message,
+                        critical=decoded.critical,
+                        remedy=decoded.remedy,
+                        subject=decoded.subject,
+                        reason=decoded.reason,
+                        causes=decoded.causes,
                     )
                 )
     return findings

@@ -1,6 +1,7 @@
-"""The findings about a manager: those that it has itself, and its absence as others see it.
+"""The findings about a manager: those that it reports itself, and those that commands detect from outside.
 
-Whether a manager on Kubernetes runs and may work, judged by what the user of a command may read.
+On Kubernetes, `assess_installation` decides whether a manager is running and has its permissions, from the
+Leases, Deployments and statuses that the user may read.
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ from bao_backup.core.health.fleet import ClusterHealth, Fleet
 from bao_backup.core.health.objectives import schedule_of
 from bao_backup.core.text import count_in_words, time_in_words
 
-#: The time for another replica to take over an expired Lease, and for two clocks to differ.
+#: Allows for another replica to take over an expired Lease, and for clock skew.
 HANDOVER = timedelta(seconds=10)
-#: A manager writes the status of a new document, or of a slot, within this time, also with thousands of them.
+#: A manager writes the status for a new document or slot within this time, even with thousands of them.
 REACTION = timedelta(minutes=10)
-#: How a complaint of the embedded manager begins if it has no document at all.
+#: The prefix of the embedded manager's error message when it has no document at all.
 NO_DOCUMENTS = "there is no OpenBaoCluster document"
-#: For whoever does not know the name of the release.
+#: The remedy for a missing Role when the name of the Helm release is unknown.
 ROLE_REMEDY = (
     "if the namespace was deleted and recreated, restore the chart's Role: run"
     " helm upgrade --reuse-values for the release; an administrator can print the full command with"
@@ -32,7 +33,7 @@ ROLE_REMEDY = (
 
 #: A Deployment may be without a ready pod for this long, as during a rollout.
 STARTUP_GRACE = timedelta(minutes=2)
-#: The reason of the finding about a manager that the API server denies its work.
+#: The reason of the finding about a manager whose requests the API server denies.
 ROLE_MISSING = "RoleMissing"
 #: The reason of the finding about a manager whose Helm release is gone.
 UNINSTALLED = "Uninstalled"
@@ -47,33 +48,39 @@ class SeenLease(NamedTuple):
     namespaces: tuple[str, ...]
     renewed: datetime
     duration: timedelta
-    #: What its holder found about itself.
+    #: The findings that its holder published about itself.
     findings: tuple[Finding, ...] = ()
 
     @property
     def abandoned_at(self) -> datetime:
-        """When a living replica would have renewed it, or taken it over."""
+        """The time by which a running replica would have renewed the Lease or taken it over."""
         return self.renewed + self.duration + HANDOVER
 
     def covers(self, cluster: ClusterHealth) -> bool:
-        """Whether its holder is the cluster's manager. After a later run, one without it has taken over."""
-        attempted = cluster.status.last_attempt_time
-        replaced = attempted is not None and attempted > self.abandoned_at + REACTION
+        """Whether the Lease's holder is this cluster's manager.
+
+        A run long after the Lease was abandoned shows that a manager without this Lease has taken over.
+        """
+        last_attempt = cluster.status.last_attempt_time
+        replaced = last_attempt is not None and last_attempt > self.abandoned_at + REACTION
         return not replaced and (not self.namespaces or cluster.namespace in self.namespaces)
 
 
 def manager_down(since: datetime, why: str) -> Finding:
-    """The finding for a manager that does not run."""
+    """Build the finding for a manager that is not running."""
     return found(Code.MANAGER_DOWN, since, f"no backup can start: {why}")
 
 
 def lease_findings(
     leases: Sequence[SeenLease], clusters: Iterable[ClusterHealth], now: datetime
 ) -> tuple[Finding, ...]:
-    """A finding if all Leases of a cluster are abandoned. An uninstalled operator leaves its Lease."""
+    """Return `ManagerDown` if all the Leases that cover some cluster are abandoned.
+
+    One abandoned Lease is not enough, because an uninstalled operator leaves its Lease behind.
+    """
     for cluster in clusters:
-        covering = (each for each in leases if each.covers(cluster))
-        newest = max(covering, key=lambda each: each.abandoned_at, default=None)
+        covering = (lease for lease in leases if lease.covers(cluster))
+        newest = max(covering, key=lambda lease: lease.abandoned_at, default=None)
         if newest is not None and newest.abandoned_at < now:
             why = f"the Lease {newest.name} was last renewed at {time_in_words(newest.renewed)}"
             return (manager_down(newest.renewed, why),)
@@ -83,22 +90,26 @@ def lease_findings(
 def unattended(
     clusters: Iterable[ClusterHealth], now: datetime, created: Mapping[str, datetime] | None = None
 ) -> tuple[Finding, ...]:
-    """A finding if no manager wrote a status that was due: it is gone, hangs, or cannot write.
+    """Return `ManagerDown` if a status update is overdue: the manager is gone, hangs, or cannot write.
 
     `created` has the creation time of documents, by uid.
     """
-    due = ((_status_due(each, created or {}, now), f"{each.namespace}/{each.name}") for each in clusters)
-    late = sorted((moment, name) for moment, name in due if moment is not None and moment + REACTION < now)
-    if not late:
+    overdue: list[tuple[datetime, str]] = []
+    for cluster in clusters:
+        due_at = _status_due(cluster, created or {}, now)
+        if due_at is not None and due_at + REACTION < now:
+            overdue.append((due_at, f"{cluster.namespace}/{cluster.name}"))
+    if not overdue:
         return ()
-    (since, name), more = late[0], len(late) - 1
-    others = f" and {count_in_words(more, 'more cluster')}" if more else ""
+    since, name = min(overdue)
+    other_count = len(overdue) - 1
+    others = f" and {count_in_words(other_count, 'more cluster')}" if other_count else ""
     why = f"the status of {name}{others} was due at {time_in_words(since)}, but no manager updated it"
     return (manager_down(since, why),)
 
 
 def _status_due(cluster: ClusterHealth, created: Mapping[str, datetime], now: datetime) -> datetime | None:
-    """When a manager had to write the status again. None if there was no reason yet."""
+    """Return when a manager should have updated the status, or None if no update is due."""
     status = cluster.status
     if not status.observed_generation:
         return created.get(cluster.uid) if cluster.deadline is not None else None
@@ -110,32 +121,36 @@ def _status_due(cluster: ClusterHealth, created: Mapping[str, datetime], now: da
 
 
 def writes_refused(since: datetime, error: BaoBackupError) -> Finding:
-    """The finding for a manager that cannot write a status. No run starts before its status is written."""
+    """Build the finding for a manager that cannot write a status, which every run needs in order to start."""
     message = f"no run can start, and the status is outdated: {error.summary}"
     return found(Code.WRITES_REFUSED, since, message, remedy=error.hint)
 
 
 def listing_findings(errors: Sequence[BaoBackupError], since: datetime) -> tuple[Finding, ...]:
-    """The finding for an operator that cannot list its documents, if there are errors."""
+    """Return `DocumentsUnreadable` if the operator had errors listing its documents."""
     if not errors:
         return ()
-    message, causes = "; ".join(each.summary for each in errors), [e.doing for e in errors]
-    remedy = errors[0].hint + (f"; {ROLE_REMEDY}" if isinstance(errors[0], KubernetesDeniedError) else "")
+    message = "; ".join(error.summary for error in errors)
+    causes = [error.doing for error in errors]
+    remedy = errors[0].hint
+    if isinstance(errors[0], KubernetesDeniedError):
+        remedy += f"; {ROLE_REMEDY}"
     return (found(Code.DOCUMENTS_UNREADABLE, since, message, remedy=remedy, causes=causes),)
 
 
 def file_findings(complaints: Sequence[str], since: datetime) -> tuple[Finding, ...]:
-    """The findings for the embedded manager's complaints about its files."""
-    groups = {
-        Code.DOCUMENTS_UNREADABLE: [each for each in complaints if not each.startswith(NO_DOCUMENTS)],
-        Code.NO_DOCUMENTS: [each for each in complaints if each.startswith(NO_DOCUMENTS)],
+    """Return the findings for the errors that the embedded manager had loading its files."""
+    messages_by_code = {
+        Code.DOCUMENTS_UNREADABLE: [error for error in complaints if not error.startswith(NO_DOCUMENTS)],
+        Code.NO_DOCUMENTS: [error for error in complaints if error.startswith(NO_DOCUMENTS)],
     }
-    return tuple(
-        # A complaint begins with its file.
-        found(code, since, "; ".join(texts), causes=dict.fromkeys(each.partition(":")[0] for each in texts))
-        for code, texts in groups.items()
-        if texts
-    )
+    findings = []
+    for code, messages in messages_by_code.items():
+        if messages:
+            # Each message begins with its file.
+            files = dict.fromkeys(message.partition(":")[0] for message in messages)
+            findings.append(found(code, since, "; ".join(messages), causes=files))
+    return tuple(findings)
 
 
 class SeenDeployment(NamedTuple):
@@ -152,9 +167,9 @@ class SeenDeployment(NamedTuple):
     uses_lease: bool
     replicas: int
     ready_replicas: int
-    #: Since when Kubernetes calls it unavailable. None if it does not.
+    #: Since when Kubernetes reports it as unavailable, or None.
     unavailable_since: datetime | None
-    #: Whether its account may start runs, by namespace ("": all). Missing where the user may not ask.
+    #: Whether its account may start runs, by namespace ("": all). Absent where the user may not query that.
     permitted: Mapping[str, bool]
 
     @property
@@ -172,11 +187,11 @@ class SeenDeployment(NamedTuple):
 
 
 class Installation(NamedTuple):
-    """The traces of operators in a Kubernetes cluster."""
+    """The operators' Leases and Deployments in a Kubernetes cluster."""
 
     leases: Sequence[SeenLease] = ()
     deployments: Sequence[SeenDeployment] = ()
-    #: The plurals of those two kinds that the user may not list in all namespaces.
+    #: Which of those two resources, by plural name, the user may not list in all namespaces.
     unlistable: Sequence[str] = ()
     #: NAMESPACE/NAME of the Helm release that installed the CRD, if no operator's Deployment is left.
     uninstalled: str = ""
@@ -190,42 +205,49 @@ def judge_installation(
     created: Mapping[str, datetime],
     helm_options: Sequence[str] = (),
 ) -> Fleet:
-    """The clusters, with the findings about their managers, and what could not be checked.
+    """Return the clusters as a fleet, with the findings about their managers and what could not be checked.
 
     Args:
-        seen: the traces of operators.
-        clusters: those to judge.
-        namespaces: those that were asked for. Empty: all.
-        now: the time.
+        installation: the operators' Leases and Deployments.
+        clusters: the clusters to assess.
+        namespaces: the requested namespaces. Empty: all.
+        now: the current time.
         created: the creation time of documents, by uid.
         helm_options: what Helm needs to reach this Kubernetes cluster.
     """
-    roles = tuple(_missing_roles(seen, now, helm_options))
-    published = [
-        finding
-        for lease in seen.leases
-        if now <= lease.abandoned_at
-        and (not (namespaces and lease.namespaces) or {*namespaces} & {*lease.namespaces})
-        for finding in lease.findings
-        if not (roles and finding.code is Code.DOCUMENTS_UNREADABLE)
-    ]
+    role_findings = tuple(_missing_roles(seen, now, helm_options))
+    published: list[Finding] = []
+    for lease in seen.leases:
+        if now <= lease.abandoned_at and _namespaces_overlap(namespaces, lease.namespaces):
+            published += lease.findings
+    if role_findings:
+        published = [finding for finding in published if finding.code is not Code.DOCUMENTS_UNREADABLE]
+
+    down_findings = _manager_absent(seen, clusters, now)
     # A manager without its Role writes no status, but it is not down.
-    absent = _manager_absent(seen, clusters, now) or (() if roles else unattended(clusters, now, created))
-    doubts = (
-        {} if absent or roles else {cluster.place: _why_unchecked(seen, cluster, now) for cluster in clusters}
-    )
+    if not down_findings and not role_findings:
+        down_findings = unattended(clusters, now, created)
+
+    unchecked: dict[str, str] = {}
+    if not down_findings and not role_findings:
+        unchecked = {cluster.place: _why_unchecked(seen, cluster, now) for cluster in clusters}
     return Fleet(
         at=now,
         clusters=tuple(clusters),
-        findings=worst_first((*absent, *roles, *published)),
-        unchecked=tuple((place, one_line(doubt)) for place, doubt in doubts.items() if doubt),
+        findings=worst_first((*down_findings, *role_findings, *published)),
+        unchecked=tuple((name, one_line(message)) for name, message in unchecked.items() if message),
     )
 
 
-def _missing_roles(seen: Installation, now: datetime, helm_options: Sequence[str]) -> Iterator[Finding]:
-    """A finding for each Deployment that is denied its work in a namespace that no other one serves.
+def _namespaces_overlap(first: Sequence[str], second: Sequence[str]) -> bool:
+    """Whether two lists share a namespace. An empty list means all namespaces."""
+    return not first or not second or not set(first).isdisjoint(second)
 
-    The chart's Role is deleted with its namespace, and nothing creates it again.
+
+def _missing_roles(seen: Installation, now: datetime, helm_options: Sequence[str]) -> Iterator[Finding]:
+    """Yield a finding for each Deployment without permissions in a namespace that no other one serves.
+
+    The chart's Role is deleted with its namespace, and nothing recreates it.
     """
     for deployment in seen.deployments:
         denied = [
@@ -252,18 +274,18 @@ def lacks_role(finding: Finding, namespace: str) -> bool:
 
 
 def _reapply(deployment: SeenDeployment, helm_options: Sequence[str]) -> str:
-    first = "create the namespace if it is missing, then"
+    first_step = "create the namespace if it is missing, then"
     if not deployment.release:
-        return f"{first} apply the manifests of {deployment.place} again, or sync its chart"
+        return f"{first_step} apply the manifests of {deployment.place} again, or sync its chart"
     command = ["helm", "upgrade", deployment.release, "deploy/chart", "--namespace", deployment.namespace]
     source = f"a checkout of bao-backup {deployment.version}".rstrip()
-    return f"{first} run this in {source}: {shlex.join([*command, '--reuse-values', *helm_options])}"
+    return f"{first_step} run this in {source}: {shlex.join([*command, '--reuse-values', *helm_options])}"
 
 
 def _manager_absent(
     seen: Installation, clusters: Sequence[ClusterHealth], now: datetime
 ) -> tuple[Finding, ...]:
-    """A finding if there is evidence that the manager of one of the clusters does not run."""
+    """Return `ManagerDown` if there is evidence that some cluster's manager is not running."""
     for cluster in clusters:
         if _manager_runs(seen, cluster, now):
             continue
@@ -283,7 +305,7 @@ def _manager_absent(
 
 
 def _why_unchecked(seen: Installation, cluster: ClusterHealth, now: datetime) -> str:
-    """What is unknown about the cluster's manager, and why. Empty if it is known to work."""
+    """Describe what could not be checked about the cluster's manager, and why. Empty if it works."""
     namespace = cluster.namespace
     deployments = [manager for manager in seen.deployments if manager.manages(namespace)]
     if _manager_runs(seen, cluster, now):
@@ -307,16 +329,20 @@ def _why_unchecked(seen: Installation, cluster: ClusterHealth, now: datetime) ->
 
 
 def _manager_runs(seen: Installation, cluster: ClusterHealth, now: datetime) -> bool:
+    """Whether a held Lease, or a ready Deployment that uses no Lease, covers the cluster."""
     # The Lease of an uninstalled release still looks held for some seconds. The chart names it in two ways.
-    left_behind = {seen.uninstalled, f"{seen.uninstalled}-bao-backup"}
-    leases = (lease for lease in seen.leases if lease.name not in left_behind)
-    return any(lease.covers(cluster) and now <= lease.abandoned_at for lease in leases) or any(
+    orphaned_names = {seen.uninstalled, f"{seen.uninstalled}-bao-backup"}
+    leases = (lease for lease in seen.leases if lease.name not in orphaned_names)
+    if any(lease.covers(cluster) and now <= lease.abandoned_at for lease in leases):
+        return True
+    return any(
         deployment.manages(cluster.namespace) and deployment.ready_replicas and not deployment.uses_lease
         for deployment in seen.deployments
     )
 
 
 def _is_down(deployment: SeenDeployment, now: datetime) -> bool:
+    """Whether the Deployment has no ready pod, and is scaled to zero or past its startup grace period."""
     since = deployment.unavailable_since
-    lasting = not deployment.replicas or (since is not None and since + STARTUP_GRACE < now)
-    return lasting and not deployment.ready_replicas
+    is_persistent = not deployment.replicas or (since is not None and since + STARTUP_GRACE < now)
+    return is_persistent and not deployment.ready_replicas

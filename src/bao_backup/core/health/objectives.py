@@ -1,10 +1,8 @@
-"""Judges `spec.backup.objectives` by what was really done, for the managers, `health`, `report` and the page.
+"""Evaluates `spec.backup.objectives`, for the managers, `health`, `report` and the status page.
 
-No other module reads an objective to judge it: `tests/project/test_objectives.py` holds that.
-
-When the next success is overdue by the schedule. `objectives.py` replaces these rules.
-
-The verdict of a report: the document's objectives against what the store proves.
+Work without an objective gets a deadline from its schedule. `evaluate_report` compares the objectives with
+the evidence in the store. No other module evaluates an objective: `tests/project/test_objectives.py` enforces
+that.
 """
 
 from __future__ import annotations
@@ -28,20 +26,22 @@ from bao_backup.core.schedule.cron import Schedule
 from bao_backup.core.schedule.duration import parse_duration
 from bao_backup.core.text import count_in_words, duration_in_words
 
-#: A backup may be late by the time to the following slot, within these limits.
-LEAST_GRACE, MOST_GRACE = timedelta(minutes=10), timedelta(hours=1)
+#: A backup's grace period is the interval to the following slot, clamped to these limits.
+LEAST_GRACE = timedelta(minutes=10)
+MOST_GRACE = timedelta(hours=1)
 #: Scrubs, drills, copies and prunes take long, and wait for each other.
 UPKEEP_GRACE = timedelta(hours=26)
 
-#: The states beside the severities.
-HEALTHY, UNKNOWN = "healthy", "unknown"
+#: The states in addition to the severities.
+HEALTHY = "healthy"
+UNKNOWN = "unknown"
 
 
 class Subject(StrEnum):
-    """What an objective limits the age of."""
+    """The kind of success whose age an objective limits."""
 
     BACKUP = "good backup"
-    #: A reading of every byte of a stored backup: by a scrub, by `verify`, or by `verify: Full`.
+    #: A full read of a stored backup: by a scrub, by `verify`, or by `verify: Full`.
     VERIFICATION = "verification"
     DRILL = "drill"
 
@@ -56,51 +56,53 @@ class Objective(NamedTuple):
     #: None: never.
     last: datetime | None
     deadline: Deadline
-    #: The document names no age, so its schedule sets one.
+    #: Whether the deadline is derived from the schedule, because the document sets no maximum age.
     by_schedule: bool = False
 
     def is_missed(self, now: datetime) -> bool:
-        """Whether the deadline has passed. Before the first success, it counts from when one was expected."""
+        """Whether the deadline has passed."""
         return now >= self.deadline.end
 
 
 def judge_objectives(
     wanted: BackupSpec | timedelta | None, schedule: Schedule | None, done: BackupStatus, begun: datetime
 ) -> dict[Subject, Objective]:
-    """Judge each objective that is set.
+    """Return the last success and the deadline of each objective that is set.
 
     Args:
-        wanted: the document's `spec.backup`, or only the age that the last backup may have.
-        schedule: that of the backups. It sets their age where nothing else does.
-        done: what was done, as a manager remembers it or a store proves it.
-        begun: since when work that never succeeded is expected.
+        spec_or_max_age: the document's `spec.backup`, or only the maximum age of the last backup.
+        schedule: the backup schedule. It determines the backup deadline if no maximum age is set.
+        status: the last successes, from a manager's saved state or from a store.
+        first_seen: when the deadline starts for work that has never succeeded.
     """
-    ages = (wanted.objectives if isinstance(wanted, BackupSpec) else None) or Objectives()
+    configured = wanted.objectives if isinstance(wanted, BackupSpec) else None
+    ages = configured or Objectives()
     max_age = wanted if isinstance(wanted, timedelta) else _limit(ages.max_age)
-    scrub, drill = done.scrub or UpkeepStatus(), done.restore_test or UpkeepStatus()
-    judged = {}
-    for subject, limit, last, scheduled in (
+    scrub = done.scrub or UpkeepStatus()
+    drill = done.restore_test or UpkeepStatus()
+    objectives = {}
+    for subject, limit, last_success, task_schedule in (
         (Subject.BACKUP, max_age, done.last_backup_time, None),
         (Subject.VERIFICATION, _limit(ages.max_verify_age), last_verification(done), scrub.schedule),
         (Subject.DRILL, _limit(ages.max_drill_age), last_drill(done), drill.schedule),
     ):
-        start = last or (scheduled.since if scheduled else begun)
+        start = last_success or (task_schedule.since if task_schedule else begun)
         if limit is not None:
-            judged[subject] = Objective(last, Deadline(start, start + limit))
+            objectives[subject] = Objective(last_success, Deadline(start, start + limit))
     if max_age is None and schedule is not None:
         deadline = backup_deadline(schedule, done, begun)
-        judged[Subject.BACKUP] = Objective(done.last_backup_time, deadline, by_schedule=True)
-    return judged
+        objectives[Subject.BACKUP] = Objective(done.last_backup_time, deadline, by_schedule=True)
+    return objectives
 
 
 def last_verification(status: BackupStatus) -> datetime | None:
-    """When a stored backup last passed a verification, whoever started it."""
+    """Return when a stored backup last passed a verification, scheduled or not."""
     # The status of an earlier release has only the end of the last scrub. It counts until the next one.
     return status.last_verified_time or (status.scrub.last_success_time if status.scrub else None)
 
 
 def last_drill(status: BackupStatus) -> datetime | None:
-    """When a stored backup last passed a drill, whoever started it."""
+    """Return when a stored backup last passed a drill, scheduled or not."""
     scheduled = status.restore_test.last_success_time if status.restore_test else None
     return max(filter(None, (status.last_drill_time, scheduled)), default=None)
 
@@ -110,9 +112,9 @@ def _limit(age: str) -> timedelta | None:
 
 
 class Deadline(NamedTuple):
-    """The time in which the next success is expected."""
+    """The interval in which the next success is expected."""
 
-    #: The last success. Without one, since when one is expected.
+    #: The last success or, without one, when the work was first expected.
     start: datetime
     end: datetime
 
@@ -123,7 +125,7 @@ class Deadline(NamedTuple):
 
 
 def schedule_of(document: OpenBaoCluster | None, status: BackupStatus) -> Schedule | None:
-    """The schedule of the backups. Without a valid document, the last one that the manager followed."""
+    """Return the backup schedule: the document's, or without a valid one, the last that the manager used."""
     if document is not None:
         return document.schedule if document.spec.backup is not None else None
     if status.schedule is not None:
@@ -133,28 +135,31 @@ def schedule_of(document: OpenBaoCluster | None, status: BackupStatus) -> Schedu
 
 
 def backup_deadline(schedule: Schedule, status: BackupStatus, begun: datetime) -> Deadline:
-    """When a backup is overdue. `begun` is when backups were first expected."""
+    """Derive the next backup's deadline from the schedule. Without a backup, it counts from `first_seen`."""
     start = status.last_backup_time or begun
     slot = schedule.next_after(start)
     period = schedule.next_after(slot) - slot
-    seen = status.schedule
-    if seen is not None and seen.since > slot and not status.consecutive_failures:
+    observed = status.schedule
+    if observed is not None and observed.since > slot and not status.consecutive_failures:
         # The schedule was changed or resumed, so the slot never counted. That excuses one period at most.
-        slot = min(schedule.next_after(seen.since), slot + period)
+        slot = min(schedule.next_after(observed.since), slot + period)
     grace = min(max(period, LEAST_GRACE), MOST_GRACE) + 2 * _last_duration(status)
     return Deadline(start, schedule.starts_at(slot) + grace)
 
 
 def upkeep_deadline(spec: UpkeepSpec, zone: str, status: UpkeepStatus, begun: datetime) -> Deadline:
-    """When scheduled work without an objective is overdue. `begun` is when it was first expected."""
+    """Return the deadline of a maintenance task that has no objective.
+
+    It ends a grace period after the next slot or after the last success expires, whichever comes first.
+    """
     start = status.last_success_time or (status.schedule.since if status.schedule else begun)
-    ends = []
+    due_times = []
     if spec.schedule:
         counted_from = max(start, status.schedule.since) if status.schedule else start
-        ends.append(Schedule.parse(spec.schedule, zone).next_after(counted_from))
+        due_times.append(Schedule.parse(spec.schedule, zone).next_after(counted_from))
     if spec.valid_for is not None and (status.last_success_time or not spec.schedule):
-        ends.append(start + spec.valid_for)
-    return Deadline(start, min(ends) + UPKEEP_GRACE)
+        due_times.append(start + spec.valid_for)
+    return Deadline(start, min(due_times) + UPKEEP_GRACE)
 
 
 def _last_duration(status: BackupStatus) -> timedelta:
@@ -165,7 +170,7 @@ def _last_duration(status: BackupStatus) -> timedelta:
 
 
 class ObjectiveRow(NamedTuple):
-    """How old the last success may be, and how old it is."""
+    """A row of the report's objectives table: the allowed and the actual age of the last success."""
 
     subject: str
     #: None: there is no objective.
@@ -178,55 +183,66 @@ class ObjectiveRow(NamedTuple):
 
 
 class Verdict(NamedTuple):
-    """What a report comes to."""
+    """The overall result of a report."""
 
     state: str
-    words: str
+    headline: str
     #: Sentences about what else a reader must know.
     remarks: tuple[str, ...]
-    #: Of the backup, the verification and the drill.
+    #: One row each for the backup, the verification and the drill.
     objectives: tuple[ObjectiveRow, ...]
 
 
 def verdict_of(report: Report, document: OpenBaoCluster | None) -> Verdict:
-    """Judge a report. Without a document there are no objectives, and the verdict is never healthy."""
+    """Return a report's verdict. Without a document there are no objectives, so it is never healthy."""
     objectives = tuple(_objectives(report, document))
-    states = [each.state for each in objectives if each.limit]
-    faults = tuple(_faults(report))
+    states = [row.state for row in objectives if row.limit]
+    missed = [state for state in states if state not in {HEALTHY, UNKNOWN}]
+    problems = tuple(_faults(report))
     if report.recovery_point is None:
-        state, words = Severity.CRITICAL.value, "There is no good backup"
-    elif missed := [each for each in states if each not in {HEALTHY, UNKNOWN}]:
-        state, words = missed[0], f"{len(missed)} of {count_in_words(len(states), 'objective')} missed"
+        state = Severity.CRITICAL.value
+        headline = "There is no good backup"
+    elif missed:
+        state = missed[0]
+        headline = f"{len(missed)} of {count_in_words(len(states), 'objective')} missed"
     elif not states:
-        state, words = UNKNOWN, "There is a good backup, but no objective is set"
+        state = UNKNOWN
+        headline = "There is a good backup, but no objective is set"
     elif UNKNOWN in states:
-        state, words = UNKNOWN, "The report period is too short to assess every objective"
+        state = UNKNOWN
+        headline = "The report period is too short to assess every objective"
     else:
-        state, words = HEALTHY, "All objectives are currently met"
-    if faults and state in {HEALTHY, UNKNOWN}:
-        state, words = Severity.WARNING.value, f"{words}, but there are problems"
-    unsigned = () if report.trusted_keys else ("No signature was checked.",)
-    return Verdict(state, words, (*faults, *_gap(report, objectives[0]), *unsigned), objectives)
+        state = HEALTHY
+        headline = "All objectives are currently met"
+    if problems and state in {HEALTHY, UNKNOWN}:
+        state = Severity.WARNING.value
+        headline = f"{headline}, but there are problems"
+    remarks = [*problems, *_gap(report, objectives[0])]
+    if not report.trusted_keys:
+        remarks.append("No signature was checked.")
+    return Verdict(state, headline, tuple(remarks), objectives)
 
 
 def _objectives(report: Report, document: OpenBaoCluster | None) -> Iterator[ObjectiveRow]:
-    point, now = report.recovery_point, report.until
-    last = {
+    """Yield the rows for backup, verification and drill, evaluated at the end of the report period."""
+    point = report.recovery_point
+    now = report.until
+    last_success = {
         Subject.BACKUP: now - timedelta(seconds=point.since_last_seconds) if point else None,
         Subject.VERIFICATION: _last_passed(report, AttestationKind.VERIFIED),
         Subject.DRILL: _last_passed(report, AttestationKind.DRILLED),
     }
-    done = BackupStatus(
-        last_backup_time=last[Subject.BACKUP],
-        last_verified_time=last[Subject.VERIFICATION],
-        last_drill_time=last[Subject.DRILL],
+    status = BackupStatus(
+        last_backup_time=last_success[Subject.BACKUP],
+        last_verified_time=last_success[Subject.VERIFICATION],
+        last_drill_time=last_success[Subject.DRILL],
     )
-    wanted = document.spec.backup if document else None
-    begun = point.covered_since if point else report.since
-    judged = judge_objectives(wanted, schedule_of(document, done), done, begun)
-    for subject, time in last.items():
+    spec = document.spec.backup if document else None
+    first_seen = point.covered_since if point else report.since
+    objectives = judge_objectives(spec, schedule_of(document, status), status, first_seen)
+    for subject, time in last_success.items():
         age = now - time if time else None
-        if (objective := judged.get(subject)) is None:
+        if (objective := objectives.get(subject)) is None:
             yield ObjectiveRow(subject, None, age, UNKNOWN)
             continue
         if subject is Subject.BACKUP and (time is None or objective.is_missed(now)):
@@ -239,25 +255,28 @@ def _objectives(report: Report, document: OpenBaoCluster | None) -> Iterator[Obj
 
 
 def _last_passed(report: Report, kind: AttestationKind) -> datetime | None:
-    return max((each.time for _, each in report.checks if each.kind is kind and each.passed), default=None)
+    return max(
+        (check.time for _, check in report.checks if check.kind is kind and check.passed), default=None
+    )
 
 
 def _gap(report: Report, objective: ObjectiveRow) -> Iterator[str]:
-    """An earlier gap is no fault any more."""
+    """Yield remarks on a past gap between backups, and on missing records. They do not affect the state."""
     point = report.recovery_point
     if point and objective.limit and point.end < report.until and point.end - point.start > objective.limit:
         gap = duration_in_words(point.end - point.start)
-        known = "No good backup was taken" if point.measured else "No good backup is known"
-        yield f"{known} for {gap}, which exceeds the objective."
+        opening = "No good backup was taken" if point.measured else "No good backup is known"
+        yield f"{opening} for {gap}, which exceeds the objective."
     if point and point.unknown:
         yield "There are no records for part of the period."
 
 
 def _faults(report: Report) -> Iterator[str]:
-    if bad := sum(not each.good for each in report.backups):
+    """Yield remarks on bad backups, failed checks and rejected attestations."""
+    if bad := sum(not backup.good for backup in report.backups):
         yield f"{count_in_words(bad, 'backup')} {'is' if bad == 1 else 'are'} not good."
-    # The failures of a deleted backup are in the tables. Nobody can mend them.
-    if failed := sum(not each.passed for backup in report.backups for each in backup.findings):
+    # Failed checks of deleted backups only appear in the tables, because they can no longer be fixed.
+    if failed := sum(not check.passed for backup in report.backups for check in backup.findings):
         yield f"{count_in_words(failed, 'check')} failed."
     if rejected := len(report.rejected):
         yield f"{count_in_words(rejected, 'attestation')} {'was' if rejected == 1 else 'were'} rejected."

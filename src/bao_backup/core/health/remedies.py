@@ -1,4 +1,4 @@
-"""What the reason of a failure means, in plain words, and what to do about it."""
+"""Maps the reason of a failure to a readable cause and a remedy."""
 
 from __future__ import annotations
 
@@ -9,12 +9,12 @@ from bao_backup.core.catalog.names import backups_named_in, is_encrypted, parse_
 from bao_backup.core.documents.backup import BackupSpec
 from bao_backup.core.documents.secondary_targets import PRIMARY
 
-# Each module adds its types to the tree of errors, in which a reason is looked up.
+# Importing these modules registers their error types, among which a reason is looked up.
 from bao_backup.core.errors import configuration, drill, keys, kubernetes, server, storage  # noqa: F401
 from bao_backup.core.errors.base import error_type_of
 from bao_backup.core.run.job_reasons import REASONS
 
-#: For reasons that are no error's, or whose hint is written for somebody who has just typed a command.
+#: For reasons that have no error type, or whose hint assumes that the user has just typed a command.
 _REMEDIES = {
     "NoLeader": "unseal the servers if they are sealed (bao operator unseal); otherwise check that they are "
     "running, and that their addresses are correct",
@@ -67,19 +67,19 @@ _CAUSES_BY_EXIT_CODE = {
 
 
 def cause_of(reason: str) -> str:
-    """The reason as a clause. Empty if there are no better words than its name."""
+    """Return a readable clause for a reason, or "" if there is none."""
     return _CAUSES.get(reason) or _CAUSES_BY_EXIT_CODE.get(error_type_of(reason).exit_code, "")
 
 
 def remedy_of(reason: str) -> str:
-    """What to do about a failure with this reason. Empty for an unknown one."""
-    kind = error_type_of(reason)
-    of_job = REASONS[reason].hint if reason in REASONS else ""
-    return _REMEDIES.get(reason) or (kind.default_hint if kind.reason == reason else of_job)
+    """Return the remedy for a failure reason, or "" for an unknown one."""
+    error_type = error_type_of(reason)
+    job_hint = REASONS[reason].hint if reason in REASONS else ""
+    return _REMEDIES.get(reason) or (error_type.default_hint if error_type.reason == reason else job_hint)
 
 
 def remedy_of_canary(message: str) -> str:
-    """The hint in a failed canary's message, which names the backup and the path, or else the default."""
+    """Return the hint from a failed canary's message, which names backup and path, or else the default."""
     hint = re.search(r"check the secret with bao-backup secrets get [^;].*", message)
     return hint[0] if hint else drill.CanaryError.default_hint
 
@@ -87,52 +87,65 @@ def remedy_of_canary(message: str) -> str:
 def remedy_of_damage(
     message: str, target: str = "", others: Sequence[str] | None = None, spec: BackupSpec | None = None
 ) -> str:
-    """What to do about the bad or missing backup that the message names.
+    """Return the remedy for the damaged or missing backup that the message names.
 
     Args:
-        message: the finding's.
-        target: the secondary target that it lies in. Empty: the primary one, or the only one.
+        message: the finding's message.
+        target: the secondary target with the damage. Empty: the primary or only target.
         others: the secondary targets that may have a copy. None: unknown.
-        spec: tells which targets encrypt. None: unknown.
+        spec: used to find out which targets encrypt. None: unknown.
     """
     name = backup_named_in(message)
-    discard = f"remove it: bao-backup discard {short_name(name)}"
-    into, sources = target or PRIMARY, [other for other in others or () if other != target]
-    picked = f" --target-name {target}" if target else ""
-    ask = f"if another target has a copy, bao-backup verify {short_name(name)}{picked} shows how to repair it"
+    backup_id = short_name(name)
+    target_option = f" --target-name {target}" if target else ""
+    discard = f"remove it: bao-backup discard {backup_id}{target_option}"
+    verify = (
+        f"if another target has a copy, bao-backup verify {backup_id}{target_option} shows how to repair it"
+    )
+    sources = [other for other in others or () if other != target]
     if target:
         repair = f"repair it in the target {target}: bao-backup copy --into {target}"
         # The original may be bad, too, while a third target has a good copy.
         if others is None:
-            return f"{repair}; if that skips it: {ask}; otherwise {discard}{picked}"
+            return f"{repair}; if that skips it: {verify}; otherwise {discard}"
         if not sources:
-            return f"{repair}; if that skips it, {discard}{picked}"
+            return f"{repair}; if that skips it, {discard}"
         repair += "; if that skips it, use another copy"
     elif others is None:
-        return f"{ask}; otherwise {discard}"
+        return f"{verify}; otherwise {discard}"
     elif not sources:
         return f"no other target has a copy, so {discard}"
     else:
         repair = "repair it in the primary target"
-    # One slot only: `latest` trusts all that a copy brings into the primary target.
+    copy_command = _format_copy_command(name, sources, target or PRIMARY, spec)
+    return f"{repair}: {copy_command}; if no copy is good, {discard}"
+
+
+def _format_copy_command(name: str, sources: Sequence[str], destination: str, spec: BackupSpec | None) -> str:
+    """Format the command that copies one backup from the first source, and list the alternative sources."""
+    # One slot only: `latest` trusts everything that a copy brings into the primary target.
     parsed = parse_key(name, "")
     slot = f"{parsed.taken:%Y-%m-%dT%H:%M:%SZ}" if parsed else "TIME"
-    copy = f"bao-backup copy --target-name {sources[0]} --into {into} --since {slot} --until {slot}"
-    targets = (
-        {PRIMARY: spec.target} | {other.name: other.target for other in spec.secondaries} if spec else {}
-    )
-    encrypting = {other for other, settings in targets.items() if settings.recipients}
-    # An encrypted copy of a plain backup is decrypted on its way back.
-    decrypted = () if is_encrypted(name) or into in encrypting else encrypting
-    first, *further = (" --identity FILE" * (source in decrypted) for source in sources)
-    alternatives = (
-        f"{source} (with{option})" if option else source
-        for source, option in zip(sources[1:], further, strict=True)
-    )
-    also = f", or the same from {' or '.join(alternatives)}" if further else ""
-    return f"{repair}: {copy}{first}{also}; if no copy is good, {discard}{picked}"
+    command = f"bao-backup copy --target-name {sources[0]} --into {destination} --since {slot} --until {slot}"
+    encrypting = _encrypting_targets(spec) if spec else set()
+    # An encrypted copy of an unencrypted backup is decrypted when it is copied back.
+    needs_identity = () if is_encrypted(name) or destination in encrypting else encrypting
+    if sources[0] in needs_identity:
+        command += " --identity FILE"
+    alternatives = [
+        f"{source} (with --identity FILE)" if source in needs_identity else source for source in sources[1:]
+    ]
+    if alternatives:
+        command += f", or the same from {' or '.join(alternatives)}"
+    return command
+
+
+def _encrypting_targets(spec: BackupSpec) -> set[str]:
+    """Return the names of the targets that have recipients."""
+    targets = {PRIMARY: spec.target} | {secondary.name: secondary.target for secondary in spec.secondaries}
+    return {name for name, target in targets.items() if target.recipients}
 
 
 def backup_named_in(message: str) -> str:
-    """The name of the first backup in the message, or else "KEY"."""
+    """Return the name of the first backup in the message, or the placeholder "KEY"."""
     return next(iter(backups_named_in(message)), "KEY")

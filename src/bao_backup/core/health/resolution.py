@@ -1,4 +1,7 @@
-"""Why a finding is absent. Only evidence ends it: an invalid document or a lost status shows nothing."""
+"""Decides whether a finding that has disappeared is resolved.
+
+That needs evidence: an invalid document or a lost status also makes findings disappear.
+"""
 
 from __future__ import annotations
 
@@ -16,23 +19,23 @@ from bao_backup.core.reconcile.backup.maintenance_kinds import UPKEEP, Upkeep
 
 
 class Absence(Enum):
-    """What it means that a cluster does not have a finding any more."""
+    """Why a cluster no longer has a finding."""
 
     REPAIRED = auto()
-    #: The document no longer asks for the work that the finding was about.
+    #: The document no longer configures the work that the finding was about.
     UNWATCHED = auto()
     UNKNOWN = auto()
 
 
 _OF_RETENTION = frozenset({Code.RETENTION_FAILED, Code.BACKUPS_MISSING})
-#: Each good backup reports on these anew.
+#: Findings that each successful backup re-evaluates.
 _OF_RESULTS = _OF_RETENTION | {
     Code.CLUSTER_FORKED,
     Code.INVENTORY_DROPPED,
     Code.KEYS_NOT_PROVEN,
     Code.PRIMARY_TARGET_FAILING,
 }
-_OF_UPKEEP = {f"{kind.event}{end}": kind for kind in UPKEEP for end in ("Failed", "Overdue")}
+_OF_UPKEEP = {f"{kind.event}{suffix}": kind for kind in UPKEEP for suffix in ("Failed", "Overdue")}
 _SUBJECTS: dict[str, Subject] = {
     Code.BACKUP_OVERDUE: Subject.BACKUP,
     Code.SCRUB_OVERDUE: Subject.VERIFICATION,
@@ -41,7 +44,7 @@ _SUBJECTS: dict[str, Subject] = {
 
 
 def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime, about: str = "") -> Absence:
-    """Why the cluster lacks the finding that began at `since`, and has the subject `about`."""
+    """Return why the cluster no longer has the finding with this code and subject, raised at `since`."""
     document = cluster.read_document()
     if document is None:
         return Absence.UNKNOWN
@@ -52,10 +55,10 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
         return Absence.UNWATCHED
     if absence := _absence_in_target(code, since, about, backup, cluster.status):
         return absence
-    # Without the grace of a schedule that was just resumed.
+    # Clear the observed schedule, so that one that was just resumed gets no grace period.
     objectives = judge_objectives(backup, document.schedule, replace(cluster.status, schedule=None), now)
-    subject = _SUBJECTS.get(code)
-    objective = objectives.get(subject) if subject else None
+    objective_subject = _SUBJECTS.get(code)
+    objective = objectives.get(objective_subject) if objective_subject else None
     if objective is None and not _is_watched(code, backup):
         return Absence.UNWATCHED
     if objective is not None and objective.last is not None and not objective.is_missed(now):
@@ -70,14 +73,14 @@ def absence_of(code: str, since: datetime, cluster: ClusterHealth, now: datetime
 def _absence_in_target(
     code: str, since: datetime, target: str, backup: BackupSpec, status: BackupStatus
 ) -> Absence | None:
-    """As `absence_of`, for the findings that are known by their target. None for the others."""
+    """Classify the absence of a finding whose subject is a target. Returns None for other findings."""
     if target and code in _OF_UPKEEP:
         return _absence_at(_OF_UPKEEP[code].at(target), code, since, backup, status)
     if code != Code.BACKUPS_MISSING:
         return None
     if target and target not in backup.target_names:
         return Absence.UNWATCHED
-    if any(known.target == target for known in status.holdings):
+    if any(entry.target == target for entry in status.holdings):
         return Absence.REPAIRED
     # An older executor reports no holdings, and has this finding only with retention.
     return Absence.UNKNOWN if target or status.last_backup_time is None else None
@@ -92,6 +95,7 @@ def _absence_at(
 
 
 def _is_watched(code: str, backup: BackupSpec) -> bool:
+    """Whether the document still configures the work that can raise this finding."""
     if kind := _OF_UPKEEP.get(code):
         return kind.spec(backup) is not None
     if code in _OF_RETENTION:
@@ -100,22 +104,24 @@ def _is_watched(code: str, backup: BackupSpec) -> bool:
 
 
 def _is_repaired(code: str, since: datetime, status: BackupStatus) -> bool:
-    last = status.last_backup_time
-    backed_up = last is not None and last >= since
+    """Whether the status shows that the finding raised at `since` is resolved."""
+    last_backup_time = status.last_backup_time
+    backed_up_since = last_backup_time is not None and last_backup_time >= since
     match code:
         case Code.BACKUP_FAILING:
-            return backed_up or _holds(status, "BackupReady")  # the run's clock may be behind
+            return backed_up_since or _holds(status, "BackupReady")  # the run's clock may be behind
         case Code.BACKUP_OVERDUE:
-            return backed_up
+            return backed_up_since
         case Code.CHECK_FAILED:
-            return backed_up or _holds(status, "ConfigurationProven")
+            return backed_up_since or _holds(status, "ConfigurationProven")
         case Code.CREDENTIAL_EXPIRING:
-            return last is not None or _holds(status, "ConfigurationProven")
+            return last_backup_time is not None or _holds(status, "ConfigurationProven")
         case _:
-            return last is not None or code not in _OF_RESULTS
+            return last_backup_time is not None or code not in _OF_RESULTS
 
 
 def _upkeep_is_repaired(kind: Upkeep, code: str, since: datetime, status: BackupStatus) -> bool:
+    """Whether the task has a recorded success, or its missed deadline has moved."""
     succeeded = (kind.status_in(status) or UpkeepStatus()).last_success_time is not None
     # A status that is older than the finding was not lost, so the deadline has really moved.
     return succeeded or (code.endswith("Overdue") and (status.first_seen or since) < since)

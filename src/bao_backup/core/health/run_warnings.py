@@ -1,6 +1,6 @@
-"""The finding `RunWarning`: what a run warned of. Receivers are told once, and it counts in no health.
+"""One-time findings: the warnings of a run, and the outcome of a finished OpenBaoRestore.
 
-What the receivers are told of an OpenBaoRestore that has ended. No manager sees what follows, so once.
+A manager cannot detect when they are resolved, so receivers are notified once, and health is not affected.
 """
 
 from __future__ import annotations
@@ -17,15 +17,15 @@ from bao_backup.core.reconcile.restore.run_ended import RESTART_REQUIRED, in_bri
 from bao_backup.core.reconcile.restore.warnings import RUN_WARNING, warnings_of
 from bao_backup.core.run.outcome import NOT_CHECKED
 
-#: Counts with their plurals, keys and times change from run to run, and make a warning no news.
+#: Counts, plural endings, keys and times vary between runs. They are ignored when warnings are compared.
 _VARYING = re.compile(r"\S*\d\S*|s\b")
 
-#: A status without any of these words has no finding, and need not be decoded.
+#: A restore's status without any of these strings has no finding, and need not be decoded.
 SIGNS = (RestorePhase.FAILED, ACTION_REQUIRED, RESTART_REQUIRED, RUN_WARNING)
 
 
 def run_warning(work: str, at: datetime, warnings: Sequence[str]) -> Finding:
-    """The finding about the warnings of the last run of this work, such as "scrub"."""
+    """Build the finding for the warnings of the last run of `work`, such as "scrub"."""
     causes = dict.fromkeys(f"{crc32(_VARYING.sub('', warning).encode()):08x}" for warning in warnings)
     return found(
         Code.RUN_WARNING, at, f"the {work} warned: {'; '.join(warnings)}", subject=work, causes=causes
@@ -33,27 +33,27 @@ def run_warning(work: str, at: datetime, warnings: Sequence[str]) -> Finding:
 
 
 def findings_of_restore(namespace: str, name: str, status: RestoreStatus) -> Iterator[Finding]:
-    """How the restore failed, what it left to do, and what it warned of."""
-    ended = status.completion_time
-    if ended is None:
+    """Yield the findings of a finished restore: its failure, remaining manual steps, and warnings."""
+    completed_at = status.completion_time
+    if completed_at is None:
         return
 
-    def about(code: Code, message: str, *, critical: bool = False) -> Finding:
+    def restore_finding(code: Code, message: str, *, critical: bool = False) -> Finding:
         remedy = f"{CODES[code].remedy}: kubectl -n {namespace} describe openbaorestore {name}"
         return found(
-            code, ended, message, critical=critical, remedy=remedy, subject=name, reason=status.reason
+            code, completed_at, message, critical=critical, remedy=remedy, subject=name, reason=status.reason
         )
 
     if status.phase is RestorePhase.FAILED:
-        # With another reason, the server is sealed, or nobody knows whose data it holds.
+        # Any other reason means that the server is sealed, or that it is unknown whose data it holds.
         complete = status.condition("RestoreComplete")
         critical = complete is not None and complete.reason != "RestoreFailed"
         message = f"the restore {name} failed; {status.reason}: {status.message}"
-        yield about(Code.RESTORE_FAILED, message, critical=critical)
+        yield restore_finding(Code.RESTORE_FAILED, message, critical=critical)
     if action := status.condition(ACTION_REQUIRED):
         message = f"the restore {name} needs manual action: {summarize_action(action)}"
-        yield about(Code.RESTORE_UNFINISHED, message)
+        yield restore_finding(Code.RESTORE_UNFINISHED, message)
     if restart := status.condition(RESTART_REQUIRED):
         yield found(Code.STALE_STANDBYS, restart.last_transition_time, in_brief(restart), subject=name)
     if warnings := [warning for warning in warnings_of(status) if not warning.startswith(NOT_CHECKED)]:
-        yield run_warning(f"restore {name}", ended, warnings)
+        yield run_warning(f"restore {name}", completed_at, warnings)

@@ -1,6 +1,7 @@
-"""The state of a cluster in one word, and that of its last backup as a number.
+"""Summarises a cluster's status and findings for display.
 
-The findings of a cluster as the condition `Ready`, which kubectl, Flux and Argo CD read.
+The summaries are a one-word state, a metric value for the last backup, the state of each target, and the
+`Ready` condition that kubectl, Flux and Argo CD read.
 """
 
 from __future__ import annotations
@@ -16,18 +17,18 @@ from bao_backup.core.health.finding import Code, Finding
 from bao_backup.core.reconcile.backup.conditions import pending_pods
 from bao_backup.core.text import time_in_words
 
-#: While the manager has one of these, a status is only the last known one.
+#: While the manager has one of these findings, the clusters' statuses may be outdated.
 _STATUS_IS_STALE = frozenset({Code.MANAGER_DOWN, Code.WRITES_REFUSED})
 _OF_TARGETS = frozenset(
     {
         Code.PRIMARY_TARGET_FAILING,
         Code.RETENTION_FAILED,
-        *(Code(f"{work}{end}") for work in ("Copy", "Scrub", "Prune") for end in ("Failed", "Overdue")),
+        *(Code(f"{work}{suffix}") for work in ("Copy", "Scrub", "Prune") for suffix in ("Failed", "Overdue")),
     }
 )
 
 READY = "Ready"
-#: How the message begins. It tells our condition from another operator's, whose reasons may be the same.
+#: Distinguishes our condition from another operator's, whose reasons may be the same.
 MARK = "bao-backup: "
 
 
@@ -41,7 +42,7 @@ class LastBackup(IntEnum):
 
 
 def last_backup_of(status: BackupStatus) -> LastBackup:
-    """How the last backup went."""
+    """Return the state of the last backup."""
     if status.attempt is not None and status.attempt.under_way:
         return LastBackup.RUNNING
     if status.consecutive_failures:
@@ -50,16 +51,18 @@ def last_backup_of(status: BackupStatus) -> LastBackup:
 
 
 def state_of(status: BackupStatus, findings: Sequence[Finding], of_manager: Sequence[Finding]) -> str:
-    """What the cluster does, or else how bad its findings are. Only one without findings is "Ready"."""
-    attempt, waiting, codes = status.attempt, status.waiting, {each.code for each in findings}
+    """Return the cluster's state in one word: the first that applies. "Ready" requires no findings."""
+    attempt = status.attempt
+    waiting = status.waiting
+    codes = {finding.code for finding in findings}
     # If the attempt's own slot is waiting, its run could not be created yet.
     running = attempt is not None and attempt.under_way and (waiting is None or waiting.slot != attempt.slot)
     stuck = running and attempt is not None and pending_pods(status, attempt.name) is not None
-    stale = any(each.code in _STATUS_IS_STALE for each in of_manager)
+    stale = any(finding.code in _STATUS_IS_STALE for finding in of_manager)
     states = {
         "Running": running and not stuck and not stale,
         "Blocked": waiting is not None or stuck,
-        "Failing": Code.BACKUP_FAILING in codes or any(each.critical for each in findings),
+        "Failing": Code.BACKUP_FAILING in codes or any(finding.critical for finding in findings),
         "Suspended": Code.SUSPENDED in codes,
         "Warning": bool(findings),
         "Unknown": stale,
@@ -72,50 +75,59 @@ class TargetState(NamedTuple):
     """What a manager knows of one target."""
 
     work: TargetStatus
-    #: When it last took a backup itself, as far as the status tells.
+    #: When a backup was last written directly to it, according to the status.
     backed_up: datetime | None
     findings: tuple[Finding, ...]
 
 
 def targets_of(status: BackupStatus, findings: Sequence[Finding]) -> list[TargetState]:
-    """Each target, the primary one first. Empty if none of `secondaryTargets` is known."""
-    good = filter(None, (status.last_primary_backup, status.last_successful_backup))
-    taken = {each.target or PRIMARY: each.time for each in good}
-    works = {PRIMARY: TargetStatus(name=PRIMARY, scrub=status.scrub, prune=status.prune)}
-    works |= {name: TargetStatus(name=name) for name in taken if name != PRIMARY}
-    works |= {each.name: each for each in status.secondary_targets}
-    if len(works) == 1:
+    """Return the state of each target, primary first. Empty if none of `secondaryTargets` is known."""
+    last_backups = filter(None, (status.last_primary_backup, status.last_successful_backup))
+    backup_times = {backup.target or PRIMARY: backup.time for backup in last_backups}
+    statuses = {PRIMARY: TargetStatus(name=PRIMARY, scrub=status.scrub, prune=status.prune)}
+    statuses |= {name: TargetStatus(name=name) for name in backup_times if name != PRIMARY}
+    statuses |= {secondary.name: secondary for secondary in status.secondary_targets}
+    if len(statuses) == 1:
         return []
     if status.copy is not None:
-        works[COPY] = TargetStatus(name=COPY, copy=status.copy)
+        statuses[COPY] = TargetStatus(name=COPY, copy=status.copy)
 
-    def about(finding: Finding) -> str:
-        if finding.code not in _OF_TARGETS:
-            return ""
-        return finding.subject or (COPY if finding.code.startswith("Copy") else PRIMARY)
+    states = []
+    for name, target_status in statuses.items():
+        target_findings = tuple(finding for finding in findings if _affected_target(finding) == name)
+        states.append(TargetState(target_status, backup_times.get(name), target_findings))
+    return states
 
-    return [
-        TargetState(work, taken.get(name), tuple(each for each in findings if about(each) == name))
-        for name, work in works.items()
-    ]
+
+def _affected_target(finding: Finding) -> str:
+    """Return the name of the target that a finding is about, or "" if it is not about a target."""
+    if finding.code not in _OF_TARGETS:
+        return ""
+    return finding.subject or (COPY if finding.code.startswith("Copy") else PRIMARY)
 
 
 def ready_condition(findings: Sequence[Finding], status: BackupStatus, now: datetime) -> Condition | None:
-    """False with the worst finding, or else True. None for a cluster that asks for no backups."""
+    """Build the `Ready` condition: False with the worst finding, or True if there are no findings.
+
+    Returns None for a cluster that has neither findings nor a backup schedule.
+    """
     if findings:
         worst, *others = findings
-        also = f" (also: {', '.join(dict.fromkeys(each.code for each in others))})" if others else ""
-        verdict, reason, message = "False", worst.code.value, f"{worst.message}; {worst.remedy}{also}"
+        other_codes = dict.fromkeys(finding.code for finding in others)
+        suffix = f" (also: {', '.join(other_codes)})" if others else ""
+        reason = worst.code.value
+        message = f"{worst.message}; {worst.remedy}{suffix}"
     elif status.schedule is None:
         return None
     elif status.last_backup_time is None:
-        verdict, reason, message = "True", "AwaitingFirstBackup", "no findings, and no backup yet"
+        reason = "AwaitingFirstBackup"
+        message = "no findings, and no backup yet"
     else:
-        verdict, reason = "True", "Healthy"
+        reason = "Healthy"
         message = f"no findings; the last good backup was taken at {time_in_words(status.last_backup_time)}"
     return Condition(
         type=READY,
-        status=verdict,
+        status="False" if findings else "True",
         reason=reason,
         message=MARK + message,
         last_transition_time=now,
