@@ -1,5 +1,5 @@
-"""The managers: the embedded one and the operator, with their probes, metrics and logs.
+"""The two managers, embedded and operator, with their probes, metrics, logs and status page.
 
-Puts loops, documents and signals together, and decides nothing. Never touches a snapshot. Start with
-`embedded` and `operator`.
+This package wires up loops, documents and signals. It makes no decisions, and never touches a snapshot. Start
+with `embedded` and `operator`.
 """

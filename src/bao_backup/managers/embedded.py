@@ -1,4 +1,4 @@
-"""The embedded manager: connects documents, loop and signals."""
+"""The embedded manager (`serve`): wires up the document files, the reconcile loop and signal handling."""
 
 from __future__ import annotations
 
@@ -44,12 +44,12 @@ from bao_backup.wiring import bao_of
 POLL_EVERY = 0.5
 #: How long interrupted runs may take to abort their uploads, in seconds.
 ABORT_GRACE = 20.0
-#: The loop wakes every second. It counts as hung if it did not wake for this number of seconds.
+#: The loop wakes every second. It counts as hung after this many seconds without waking.
 ALIVE_WITHIN = 30.0
 
 
 def figures_of(database_file: Path) -> list[ClusterFigures]:
-    """The figures of every cluster. Uses its own database connection, so any thread may call it."""
+    """Read the metrics of every cluster. Opens its own database connection, so any thread may call it."""
     with closing(Database(database_file, Access.READ)) as database:
         return [
             ClusterFigures(
@@ -71,9 +71,9 @@ class LocalManager:
         config: file or folder with documents.
         secrets: folder with a folder for each Secret.
         state: folder of the manager's database and of the runs.
-        log: gets events and errors.
+        log: receives events and errors.
         grace: how long runs may continue after SIGTERM, in seconds.
-        most_runs: the limit on runs at once.
+        max_runs: the maximum number of concurrent runs.
         wrap: for tests: wraps the runtime of the loop.
 
     Raises AnotherManagerError, and ConfigurationError when `config` cannot be read at all.
@@ -95,7 +95,7 @@ class LocalManager:
         self._log = log
         self._grace = grace
         self._files = WatchedFiles(
-            config, lambda words: log.write(words, reason="InvalidConfiguration", warning=True)
+            config, lambda line: log.write(line, reason="InvalidConfiguration", warning=True)
         )
         self.runtime = LocalRuntime(
             state,
@@ -151,7 +151,7 @@ class LocalManager:
             message = f"cannot read the Secrets in {self._secrets}: {error.strerror}; check their disk"
             return Health(ready=False, reason=ConfigurationError.reason, message=message)
         except (ServerAddressError, ServerUntrustedError) as error:
-            # Waiting does not help, and no run starts that could name the cure.
+            # Include the hint: waiting does not help, and no run will start that could report it.
             return Health(ready=False, reason=error.reason, message=f"{error.why}; {error.hint}")
         except LeaderError as error:
             return Health(ready=False, reason=error.reason, message=error.why)
@@ -168,28 +168,33 @@ class LocalManager:
     # --- probes --------------------------------------------------------------------------------
 
     def alive(self) -> bool:
-        """Whether the loop runs. True before it begins."""
+        """Whether the loop is responsive. True before it starts."""
         return SystemClock().monotonic() - self.loop.alive_at < ALIVE_WITHIN
 
     def ready(self) -> bool:
-        """Whether it can start runs: it reads documents, can write its state, and is not about to end."""
-        refused = any(each.code is Code.WRITES_REFUSED for each in self.health.own_findings())
-        return self._began and self.alive() and not refused and not self.runtime.stopping
+        """Whether it can start runs: it has loaded its documents, can save its state, and is not stopping."""
+        cannot_write = any(finding.code is Code.WRITES_REFUSED for finding in self.health.own_findings())
+        return self._began and self.alive() and not cannot_write and not self.runtime.stopping
 
     # --- the loop ------------------------------------------------------------------------------
 
     async def run(self) -> None:
-        """Manage until SIGTERM or SIGINT; then wait for runs under way, up to the grace time.
+        """Run until SIGTERM or SIGINT, then wait up to the grace period for runs in progress.
 
         A second signal ends the wait: runs are interrupted, and abort their uploads.
         """
-        stop, hurry, ended = asyncio.Event(), asyncio.Event(), asyncio.Event()
+        stop_requested = asyncio.Event()
+        abort_requested = asyncio.Event()
+        drained = asyncio.Event()
 
-        def ask() -> None:
-            (hurry if stop.is_set() else stop).set()
+        def on_signal() -> None:
+            if stop_requested.is_set():
+                abort_requested.set()
+            else:
+                stop_requested.set()
 
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, ask)
+        for signum in (signal.SIGTERM, signal.SIGINT):
+            asyncio.get_running_loop().add_signal_handler(signum, on_signal)
         self._take_documents()
         self.health.source = LocalClusters(self.runtime)
         self._began = True
@@ -197,17 +202,18 @@ class LocalManager:
         clusters = count_in_words(len(self.runtime.documents.entries), "cluster")
         self._log.write(f"managing {clusters} from {self._files.path}")
         async with asyncio.TaskGroup() as tasks:
-            tasks.create_task(self.loop.run(ended))
+            tasks.create_task(self.loop.run(drained))
             polling = tasks.create_task(self._poll())
             try:
-                await stop.wait()
+                await stop_requested.wait()
                 self.runtime.stopping = True
-                await self._drain(hurry)
+                await self._drain(abort_requested)
             finally:
-                ended.set()
+                drained.set()
                 polling.cancel()
 
     async def _poll(self) -> None:
+        """Poll for changed files, state and requests, and publish the manager's findings, until cancelled."""
         published = PublishedFindings(self.runtime.database.file.parent)
         while True:
             try:
@@ -231,49 +237,50 @@ class LocalManager:
         if changes is None:
             return
         changed = self.runtime.take_documents(changes.contents, changes.complaints, changes.locate)
-        complaints = self.runtime.documents.complaints
+        errors = self.runtime.documents.complaints
         if not self.runtime.documents.entries:
             message = f"{NO_DOCUMENTS} in {self._files.path}: no backup is scheduled"
             self._log.write(message, reason="NoDocuments", warning=True)
-            complaints += (message,)
-            self.runtime.database.put_complaints(complaints)
-        self.health.report("files", file_findings(complaints, SystemClock().now()))
+            errors += (message,)
+            self.runtime.database.put_complaints(errors)
+        self.health.report("files", file_findings(errors, SystemClock().now()))
         self._files.taken(changes)
         self._isolation.follow(self.runtime.documents.entries.values())
         self.loop.follow(self.runtime.managed())
         self.loop.nudge(changed)
 
-    # --- the end -------------------------------------------------------------------------------
+    # --- shutdown ------------------------------------------------------------------------------
 
     async def _drain(self, hurry: asyncio.Event) -> None:
-        """Wait for the runs for the grace time, then interrupt them. The loop records their ends."""
+        """Wait up to the grace period for the runs, then interrupt them. The loop records their results."""
         self.runtime.executors.interrupt_upkeep()
         running = self.runtime.executors.count_open()
         if running:
-            words = f"waiting up to {self._grace:g} s for {running} runs to end; a second signal aborts them"
-            self._log.write(words)
+            self._log.write(
+                f"waiting up to {self._grace:g} s for {running} runs to end; a second signal aborts them"
+            )
             await self._until_none_runs(self._grace, hurry.wait)
         if self.runtime.executors.count_open():
             self._log.write("interrupting the runs", warning=True)
             await self._until_none_runs(ABORT_GRACE, self._interrupt_repeatedly)
-        left = self.runtime.executors.count_open()
-        words = f"{left} runs continue under the next manager" if left else "no run is in progress"
-        self._log.write(f"stopped; {words}")
+        remaining = self.runtime.executors.count_open()
+        detail = f"{remaining} runs continue under the next manager" if remaining else "no run is in progress"
+        self._log.write(f"stopped; {detail}")
 
     async def _until_none_runs(self, seconds: float, other: Callable[[], Awaitable[object]]) -> None:
-        """Wait until no run is open, for at most `seconds`, or until `other` ends."""
-        waits = [asyncio.ensure_future(self._none_runs()), asyncio.ensure_future(other())]
-        await asyncio.wait(waits, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
-        for wait in waits:
-            wait.cancel()
-        await asyncio.gather(*waits, return_exceptions=True)
+        """Wait until no run is in progress, `timeout` seconds pass, or `concurrent_task` finishes."""
+        tasks = [asyncio.ensure_future(self._none_runs()), asyncio.ensure_future(other())]
+        await asyncio.wait(tasks, timeout=seconds, return_when=asyncio.FIRST_COMPLETED)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
 
     async def _none_runs(self) -> None:
         while self.runtime.executors.count_open():  # noqa: ASYNC110 - waits for other processes
             await asyncio.sleep(0.1)
 
     async def _interrupt_repeatedly(self) -> None:
-        """Interrupt again and again: a run that has just started may miss the first signal."""
+        """Interrupt the runs every second: one that has just started may miss the first signal."""
         while True:
             self.runtime.executors.interrupt_all()
             await asyncio.sleep(1.0)

@@ -1,6 +1,6 @@
-"""The folders of the embedded manager: the default one, and who can access them.
+"""The embedded manager's default state directory, and permission checks for its folders.
 
-Anybody who can write to them decides what is backed up, and where to.
+Anyone who can write to them controls what is backed up, and where to.
 """
 
 from __future__ import annotations
@@ -13,9 +13,9 @@ from bao_backup.core.errors.configuration import ConfigurationError
 
 
 def default_state() -> Path:
-    """Systemd's StateDirectory, else the system's or the user's folder for state."""
-    if given := os.environ.get("STATE_DIRECTORY"):
-        return Path(given.partition(":")[0])
+    """Return systemd's StateDirectory, or else the system's or the user's state directory."""
+    if systemd_directories := os.environ.get("STATE_DIRECTORY"):
+        return Path(systemd_directories.partition(":")[0])
     if os.geteuid() == 0:
         return Path("/var/lib/bao-backup")
     base = os.environ.get("XDG_STATE_HOME") or Path.home() / ".local" / "state"
@@ -23,12 +23,12 @@ def default_state() -> Path:
 
 
 def check_folders(*, config: Path, secrets: Path, state: Path) -> str:
-    """A warning about Secrets that others can read. Empty if there are none.
+    """Check the folders' permissions. Returns a warning if the Secrets are world-readable, or else "".
 
-    Files and folders that do not exist yet are passed over.
+    Files and folders that do not exist yet are skipped.
 
     Raises:
-        ConfigurationError: every user of the machine may write to one of them.
+        ConfigurationError: one of them is world-writable.
     """
     for path in (config, secrets, state):
         if _others_may(path, stat.S_IWOTH):
@@ -42,9 +42,10 @@ def check_folders(*, config: Path, secrets: Path, state: Path) -> str:
 
 
 def _others_may(path: Path, rights: int) -> bool:
+    """Whether the path's mode has all bits of `mask`. False on a read-only file system, and on errors."""
     try:
         read_only = os.statvfs(path).f_flag & os.ST_RDONLY
-        # A ConfigMap or a Secret of Kubernetes is mounted so that nobody can write, whatever its mode says.
+        # Kubernetes mounts ConfigMaps and Secrets read-only, whatever their mode.
         return not read_only and path.stat().st_mode & rights == rights
     except OSError:
         return False

@@ -26,12 +26,12 @@ from bao_backup.core.health.fleet import ClusterHealth, Delivery, Fleet
 from bao_backup.core.health.manager import writes_refused
 from bao_backup.ports import Clock
 
-#: A source that fails for a shorter time than this was busy, or is being repaired.
+#: A source that fails for less than this was only busy or under repair, and raises no finding.
 PATIENCE = timedelta(seconds=5)
 
 
 class KnownCluster(NamedTuple):
-    """What a manager has of one cluster."""
+    """A cluster's document and status, as its manager holds them."""
 
     namespace: str
     name: str
@@ -42,21 +42,21 @@ class KnownCluster(NamedTuple):
 
 
 class ClusterSource(Protocol):
-    """A manager's clusters. Any thread may ask, and no request leaves the process."""
+    """A manager's clusters. Thread-safe, and sends no requests outside the process."""
 
     #: False until all clusters were read once.
     complete: bool
 
     def versions(self) -> Mapping[str, object]:
-        """For each uid a value that changes with the cluster's document and status."""
+        """Return, by uid, a value that changes whenever the cluster's document or status does."""
         ...
 
     def read(self, uids: Iterable[str]) -> Iterator[tuple[str, KnownCluster]]:
-        """These clusters with their uids, except those that are gone."""
+        """Yield (uid, cluster) for each of these clusters that still exists."""
         ...
 
     def findings(self) -> tuple[Finding, ...]:
-        """What is wrong with the place where they are kept."""
+        """Return the findings about the place where the clusters are stored."""
         ...
 
 
@@ -70,26 +70,30 @@ class _Assessed(NamedTuple):
     health: ClusterHealth
 
     def holds(self, version: object, now: datetime) -> bool:
-        in_time = self.at <= now and (self.changes_at is None or now < self.changes_at)
-        return in_time and self.version == version
+        """Whether the cluster is unchanged, and the assessment has not expired."""
+        is_fresh = self.at <= now and (self.changes_at is None or now < self.changes_at)
+        return is_fresh and self.version == version
 
     @property
     def known(self) -> KnownCluster:
-        each = self.health
-        return KnownCluster(*each[:2], self.generation, each.status, self.problems, each.read_document)
+        """The cluster as it was when it was assessed."""
+        health = self.health
+        return KnownCluster(
+            health.namespace, health.name, self.generation, health.status, self.problems, health.read_document
+        )
 
 
 class HealthBoard:
-    """Assesses a cluster again only if it has changed, or its time has come. Any thread may call it.
+    """A thread-safe cache of findings. A cluster is reassessed when it changes or its assessment expires.
 
-    It depends neither on the manager's loop nor on its state: a backup becomes overdue also while the loop
-    hangs, or the state cannot be read.
+    The board depends on neither the manager's loop nor its state, so a backup becomes overdue even while the
+    loop hangs or the state is unreadable.
 
     Attributes:
-        source: the clusters. None while this manager does not lead.
+        source: the clusters. None while this manager is not the leader.
         complete: completes the commands in findings. Set it before the manager runs.
-        deliveries: the last notifications.
-        told_once: gives `Fleet.told_once` for a time, while this manager leads.
+        deliveries: the most recent notifications.
+        one_time_findings: returns `Fleet.one_time_findings` for a given time. Only called on the leader.
     """
 
     def __init__(self, clock: Clock) -> None:
@@ -98,7 +102,7 @@ class HealthBoard:
         self.deliveries: tuple[Delivery, ...] = ()
         self.told_once: Callable[[datetime], Iterable[tuple[str, Finding]]] = lambda _: ()
         self._clock = clock
-        #: Since when the source fails, and the finding once that has lasted.
+        #: Since when the source has been failing, and the finding once the grace period is over.
         self._unread_since: datetime | None = None
         self._unread: tuple[Finding, ...] = ()
         self._lock = threading.Lock()
@@ -106,69 +110,85 @@ class HealthBoard:
         self._reported: dict[str, tuple[Finding, ...]] = {}
 
     def report(self, reporter: str, findings: Iterable[Finding]) -> None:
-        """Replace the findings about the manager that `reporter` gave before. It never blocks.
+        """Replace the manager findings of `reporter`. Never blocks.
 
-        A finding that it gave before keeps its `since`.
+        A finding that was already reported keeps its `since`.
         """
-        began = {(each.code, each.subject): each.since for each in self._reported.get(reporter, ())}
-        self._reported[reporter] = tuple(
-            with_commands(
-                replace(each, since=began.get((each.code, each.subject), each.since)), "", self.complete
-            )
-            for each in findings
-        )
+        previous = self._reported.get(reporter, ())
+        start_times = {(finding.code, finding.subject): finding.since for finding in previous}
+        updated = []
+        for finding in findings:
+            since = start_times.get((finding.code, finding.subject), finding.since)
+            updated.append(with_commands(replace(finding, since=since), "", self.complete))
+        self._reported[reporter] = tuple(updated)
 
     def own_findings(self) -> tuple[Finding, ...]:
-        """The findings about the manager itself, worst first. It never blocks."""
+        """Return the findings about the manager itself, worst first. Never blocks."""
         source = self.source
-        groups = (*self._reported.copy().values(), source.findings() if source is not None else ())
-        own = [each for findings in groups for each in findings]
-        refused = any(each.code is Code.WRITES_REFUSED for each in own)
-        return worst_first(own if refused else (*own, *self._unread))
+        findings = [finding for reported in self._reported.copy().values() for finding in reported]
+        if source is not None:
+            findings += source.findings()
+        if not any(finding.code is Code.WRITES_REFUSED for finding in findings):
+            findings += self._unread
+        return worst_first(findings)
 
     def fleet(self) -> Fleet:
-        """The health of everything, now. Call it outside the event loop: the first call reads all documents.
+        """Return the current health of the manager and all its clusters.
 
-        While the source fails, the clusters are those that it last showed. Without any, it does not lead.
+        Call this outside the event loop: the first call reads all documents. While the source fails, the last
+        known clusters are used. If there are none, the fleet's `is_leader` is False.
         """
         with self._lock:
-            source, now = self.source, self._clock.now()
-            leads = source is not None and source.complete
-            if source is not None and leads:
-                leads = self._assess_all(source, now) or bool(self._assessed)
+            source = self.source
+            now = self._clock.now()
+            if source is not None and source.complete:
+                is_leader = self._assess_all(source, now) or bool(self._assessed)
             else:
-                self._assessed, self._unread_since, self._unread = {}, None, ()
-            clusters = sorted((each.health for each in self._assessed.values()), key=lambda each: each[:2])
-        told = self.told_once(now) if leads else ()
-        once = tuple((place, with_commands(finding, place, self.complete)) for place, finding in told)
-        return Fleet(now, tuple(clusters), self.own_findings(), leads, self.deliveries, once)
+                is_leader = False
+                self._assessed = {}
+                self._clear_source_failure()
+            clusters = [assessment.health for assessment in self._assessed.values()]
+            clusters.sort(key=lambda cluster: (cluster.namespace, cluster.name))
+        one_time = self.told_once(now) if is_leader else ()
+        completed = tuple((name, with_commands(finding, name, self.complete)) for name, finding in one_time)
+        return Fleet(now, tuple(clusters), self.own_findings(), is_leader, self.deliveries, completed)
 
     def _assess_all(self, source: ClusterSource, now: datetime) -> bool:
-        """Returns whether the source could be read."""
-        before = self._assessed
+        """Refresh the outdated assessments. Returns whether the source could be read."""
+        previous = self._assessed
         try:
             versions = source.versions()
             assessed = {
-                uid: each
-                for uid, each in before.items()
-                if uid in versions and each.holds(versions[uid], now)
+                uid: cached
+                for uid, cached in previous.items()
+                if uid in versions and cached.holds(versions[uid], now)
             }
-            for uid, known in source.read(versions.keys() - assessed.keys()):
-                assessed[uid] = self._assess(uid, known, versions[uid], now)
-        except Exception as failure:  # noqa: BLE001 - whatever broke, people must be told
+            for uid, cluster in source.read(versions.keys() - assessed.keys()):
+                assessed[uid] = self._assess(uid, cluster, versions[uid], now)
+        except Exception as failure:  # noqa: BLE001 - whatever broke, it must be reported
             self._note_unread(failure, now)
             self._assessed = {
-                uid: each
-                if each.holds(each.version, now)
-                else self._assess(uid, each.known, each.version, now)
-                for uid, each in before.items()
+                uid: self._reassess_if_expired(uid, cached, now) for uid, cached in previous.items()
             }
             return False
-        self._assessed, self._unread_since, self._unread = assessed, None, ()
+        self._assessed = assessed
+        self._clear_source_failure()
         return True
 
+    def _reassess_if_expired(self, uid: str, cached: _Assessed, now: datetime) -> _Assessed:
+        """Return an assessment that is valid at `now`, from the cluster's last known state."""
+        if cached.holds(cached.version, now):
+            return cached
+        return self._assess(uid, cached.known, cached.version, now)
+
+    def _clear_source_failure(self) -> None:
+        self._unread_since = None
+        self._unread = ()
+
     def _note_unread(self, failure: Exception, now: datetime) -> None:
-        since = self._unread_since = self._unread_since or now
+        """Record that the source failed, and raise a finding once the grace period is over."""
+        since = self._unread_since or now
+        self._unread_since = since
         if abs(now - since) >= PATIENCE:
             unforeseen = InternalError.unforeseen("read the manager's state", failure)
             self._unread = (
@@ -176,17 +196,17 @@ class HealthBoard:
             )
 
     def _assess(self, uid: str, known: KnownCluster, version: object, now: datetime) -> _Assessed:
-        before = self._assessed.get(uid)
-        since = before.known_since if before and before.generation == known.generation else now
+        previous = self._assessed.get(uid)
+        since = previous.known_since if previous and previous.generation == known.generation else now
         document = known.read_document()
         result = assess(document, known.status, now, problems=known.problems, known_since=since)
-        place = f"{known.namespace}/{known.name}"
+        full_name = f"{known.namespace}/{known.name}"
         health = ClusterHealth(
             known.namespace,
             known.name,
             uid,
             known.status,
-            tuple(with_commands(finding, place, self.complete) for finding in result.findings),
+            tuple(with_commands(finding, full_name, self.complete) for finding in result.findings),
             result.deadline,
             known.read_document,
             document.spec.backup.notify if document and document.spec.backup else (),

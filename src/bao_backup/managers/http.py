@@ -1,6 +1,6 @@
-"""`/healthz`, `/readyz`, `/metrics` and the status page of a manager.
+"""A manager's HTTP server: `/healthz`, `/readyz`, `/metrics` and the status page.
 
-Anybody on the network may connect, so connections are limited: in number, size of the request, and time.
+Anyone on the network may connect, so the number of connections, the request size and the time are limited.
 """
 
 from __future__ import annotations
@@ -21,9 +21,9 @@ from bao_backup.core.health.fleet import Fleet
 from bao_backup.core.plain_http import is_exposed
 from bao_backup.managers.metrics import ClusterFigures, exposition
 
-#: The time limit of a request, and of its answer, in seconds.
+#: The timeout for reading a request, and for sending its response, in seconds.
 DEADLINE = 10.0
-#: The limit on simultaneous connections. Further ones are closed at once: clients try again.
+#: The limit on concurrent connections. Further ones are closed immediately, and clients retry.
 CONNECTIONS = 32
 #: The size limit of a request with its headers, in bytes.
 LONGEST_REQUEST = 16 * 1024
@@ -38,12 +38,12 @@ class Answer(NamedTuple):
     status: HTTPStatus
     body: bytes
     kind: str = TEXT
-    #: Further lines of the header.
+    #: Additional header lines.
     headers: tuple[str, ...] = ()
 
 
 class Request(NamedTuple):
-    """What matters of a request. All is empty for an invalid one."""
+    """The relevant parts of an HTTP request. All are empty for an invalid one."""
 
     method: str = ""
     path: str = ""
@@ -55,7 +55,7 @@ Pages = Callable[[Request], Answer]
 
 
 def is_loopback(address: str) -> bool:
-    """Whether HOST or HOST:PORT names this machine alone."""
+    """Whether HOST or HOST:PORT is a loopback address."""
     try:
         return not is_exposed(f"http://{address}")
     except ValueError:
@@ -73,23 +73,25 @@ def serving_web(
     page: Pages | None = None,
     deadline: float = DEADLINE,
 ) -> Iterator[str]:
-    """Answer on `address` ("127.0.0.1:9090"; port 0 for a free one) while inside; yields the real address.
+    """Serve HTTP in a thread for the duration of the block, and yield the bound address.
 
     Args:
-        address: host and port; a host of IPv6 in brackets.
-        alive: whether the manager works, for `/healthz`.
+        address: such as "127.0.0.1:9090". An IPv6 host goes in brackets, and port 0 selects a free port.
+        alive: whether the manager is responsive, for `/healthz`.
         ready: whether it can start runs, for `/readyz` and a metric.
-        figures: what `/metrics` reports; called in another thread.
-        fleet: the findings, likewise.
-        page: answers for the status page. None: it is off.
-        deadline: how long a client may take to send its request, and to read the answer, in seconds.
+        read_metrics: returns the values for `/metrics`. Called from another thread.
+        fleet: returns the findings for `/metrics`. Called from another thread.
+        page: the handler of the status page. None disables it.
+        deadline: how long a client may take to send its request, and to read the response, in seconds.
 
-    Raises ConfigurationError when the address is not one, or is in use.
+    Raises ConfigurationError if the address is invalid or in use.
     """
     host, _, port = address.rpartition(":")
     try:
-        kind = _Server6 if host.startswith("[") else _Server
-        server = kind((host.strip("[]"), int(port)), _pages(alive, ready, figures, fleet, page), deadline)
+        server_class = _Server6 if host.startswith("[") else _Server
+        server = server_class(
+            (host.strip("[]"), int(port)), _pages(alive, ready, figures, fleet, page), deadline
+        )
     except (OSError, ValueError, OverflowError) as error:
         why = error.strerror if isinstance(error, OSError) and error.strerror else "expected HOST:PORT"
         raise ConfigurationError(
@@ -98,8 +100,8 @@ def serving_web(
     thread = threading.Thread(target=server.serve_forever, name="web", daemon=True)
     thread.start()
     try:
-        bound, number = server.server_address[:2]
-        yield f"[{bound!s}]:{number}" if kind is _Server6 else f"{bound!s}:{number}"
+        bound_host, bound_port = server.server_address[:2]
+        yield f"[{bound_host!s}]:{bound_port}" if server_class is _Server6 else f"{bound_host!s}:{bound_port}"
     finally:
         server.shutdown()
         server.server_close()
@@ -112,29 +114,31 @@ def _pages(
     fleet: Callable[[], Fleet] | None,
     status_page: Pages | None,
 ) -> Pages:
-    def page(request: Request) -> Answer:
+    def route(request: Request) -> Answer:
         match request.path:
             case "/" | "/cluster" if status_page is not None:
                 return status_page(request)
             case "/healthz":
-                return _probe("ok" if alive() else "", "the manager's loop is not running")
+                return _probe(passed=alive(), success="ok", failure="the manager's loop is not running")
             case "/readyz":
-                no = "the manager is starting or stopping, or cannot write its state"
-                return _probe("ready" if ready() else "", no)
+                failure = "the manager is starting or stopping, or cannot write its state"
+                return _probe(passed=ready(), success="ready", failure=failure)
             case "/metrics":
                 try:
                     body = exposition(figures, ready=ready(), fleet=fleet() if fleet else None)
                     return Answer(HTTPStatus.OK, body, METRICS)
                 except BaoBackupError as error:
                     return Answer(HTTPStatus.INTERNAL_SERVER_ERROR, f"{error.message}\n".encode())
-        more = b"the status page is at /" if status_page else b"--page adds the status page"
-        return Answer(HTTPStatus.NOT_FOUND, b"there are /healthz, /readyz and /metrics; %b\n" % more)
+        page_hint = b"the status page is at /" if status_page else b"--page adds the status page"
+        return Answer(HTTPStatus.NOT_FOUND, b"there are /healthz, /readyz and /metrics; %b\n" % page_hint)
 
-    return page
+    return route
 
 
-def _probe(yes: str, no: str) -> Answer:
-    return Answer(HTTPStatus.OK if yes else HTTPStatus.SERVICE_UNAVAILABLE, f"{yes or no}\n".encode())
+def _probe(*, passed: bool, success: str, failure: str) -> Answer:
+    if passed:
+        return Answer(HTTPStatus.OK, f"{success}\n".encode())
+    return Answer(HTTPStatus.SERVICE_UNAVAILABLE, f"{failure}\n".encode())
 
 
 class _Server(ThreadingMixIn, TCPServer):
@@ -179,40 +183,41 @@ class _Connection(BaseRequestHandler):
     request: socket.socket
 
     def handle(self) -> None:
-        """Read one request and answer it. HTTP/1.0 closes the connection afterwards."""
+        """Read one request and send the response. HTTP/1.0 closes the connection afterwards."""
         request = _read_request(self.request, time.monotonic() + self.server.deadline)
         if request.method in {"GET", "HEAD"}:
-            answer = self.server.page(request)
+            response = self.server.page(request)
         else:
-            answer = Answer(HTTPStatus.BAD_REQUEST, b"expected a GET request of HTTP/1\n")
+            response = Answer(HTTPStatus.BAD_REQUEST, b"expected a GET request of HTTP/1\n")
         head = (
-            f"HTTP/1.0 {answer.status.value} {answer.status.phrase}\r\nContent-Type: {answer.kind}\r\n"
-            f"Content-Length: {len(answer.body)}\r\nConnection: close\r\n"
+            f"HTTP/1.0 {response.status.value} {response.status.phrase}\r\nContent-Type: {response.kind}\r\n"
+            f"Content-Length: {len(response.body)}\r\nConnection: close\r\n"
         )
-        head += "".join(f"{line}\r\n" for line in (*answer.headers, ""))
+        head += "".join(f"{line}\r\n" for line in (*response.headers, ""))
         self.request.settimeout(self.server.deadline)  # limits the whole call of `sendall`
         with suppress(OSError):
-            self.request.sendall(head.encode() + (b"" if request.method == "HEAD" else answer.body))
+            self.request.sendall(head.encode() + (b"" if request.method == "HEAD" else response.body))
 
 
 def _read_request(connection: socket.socket, deadline: float) -> Request:
-    """Read a request; an empty one if it is invalid or too long.
+    """Read a request. Returns an empty `Request` if it is invalid or too long.
 
     Raises TimeoutError at the deadline, however slowly the client sends.
     """
     received = b""
     while b"\r\n\r\n" not in received and b"\n\n" not in received:
-        left = deadline - time.monotonic()
-        if left <= 0:
+        remaining = deadline - time.monotonic()
+        if remaining <= 0:
             raise TimeoutError
-        connection.settimeout(left)
+        connection.settimeout(remaining)
         chunk = connection.recv(4096)
         received += chunk
         if not chunk or len(received) > LONGEST_REQUEST:
             return Request()
-    words = received.partition(b"\n")[0].decode("latin-1").split()
-    if len(words) != 3 or not words[2].startswith("HTTP/1."):
+    request_line = received.partition(b"\n")[0].decode("latin-1").split()
+    if len(request_line) != 3 or not request_line[2].startswith("HTTP/1."):
         return Request()
-    path, _, query = words[1].partition("?")
+    method, target, _ = request_line
+    path, _, query = target.partition("?")
     host = _HOST.search(received.decode("latin-1"))
-    return Request(words[0], path, query, host[1] if host else "")
+    return Request(method, path, query, host[1] if host else "")

@@ -1,4 +1,4 @@
-"""The leading manager on Kubernetes: a loop for clusters, a loop for restores, and the watches."""
+"""The operator's leader replica: a reconcile loop for clusters, one for restores, and the watches."""
 
 from __future__ import annotations
 
@@ -39,8 +39,10 @@ CHECK_RUNS_EVERY = 5.0
 SETTLE = 1.0
 #: The watches begin after this number of seconds without a finished reconciliation.
 CATCH_UP_STEP = 0.25
-FIRST_PAUSE, LONGEST_PAUSE = 1.0, 30.0
-#: Seconds until a namespace that could not be listed is tried again.
+#: The backoff between failed listings, in seconds.
+FIRST_PAUSE = 1.0
+LONGEST_PAUSE = 30.0
+#: Seconds until a namespace that could not be listed is retried.
 RETRY_REFUSED_AFTER = 60.0
 #: How often to check whether the API server's data were restored from a backup, and whether another
 #: CRD was installed, in seconds.
@@ -64,10 +66,10 @@ class OperatorLeader:
         api: the API server.
         namespaces: the namespaces to manage. Empty: all.
         options: the options of all Jobs.
-        clock: the time.
-        log: gets events and errors.
-        most_runs: the limit on runs at once. 0: no limit.
-        check_data_every: how often to check whether the API server's data were restored, in seconds.
+        clock: the time source.
+        log: receives events and errors.
+        max_runs: the maximum number of concurrent runs. 0: no limit.
+        data_check_interval: how often to check whether the API server's data was restored, in seconds.
         complete: completes the commands in the condition `Ready`.
     """
 
@@ -133,7 +135,7 @@ class OperatorLeader:
 
     @property
     def alive_at(self) -> float:
-        """When the slower of both loops last woke."""
+        """When the slower of the two loops last woke, in monotonic seconds."""
         return min(self._clusters.alive_at, self._restores.alive_at)
 
     @property
@@ -142,61 +144,64 @@ class OperatorLeader:
         return not self._runtime.refusals.total
 
     def figures(self) -> list[ClusterFigures]:
-        """The figures of each cluster, for metrics."""
-        nothing = RunCounts()
+        """Return the metrics of each cluster."""
+        zero_counts = RunCounts()
         durations = last_durations(self._runtime.cache.all_restores())
-        found = []
+        metrics = []
         for cached in list(self._runtime.cache.clusters.values()):
-            counted = self._runtime.counted.get(cached.uid, nothing)
-            found.append(
+            counts = self._runtime.counted.get(cached.uid, zero_counts)
+            metrics.append(
                 ClusterFigures(
                     namespace=cached.namespace,
                     name=cached.name,
                     status=cached.read_status(),
-                    succeeded=counted.succeeded,
-                    failed=counted.failed,
-                    dropped=counted.dropped,
+                    succeeded=counts.succeeded,
+                    failed=counts.failed,
+                    dropped=counts.dropped,
                     restores=self._restore_figures((cached.namespace, cached.name), durations),
                 )
             )
-        return found
+        return metrics
 
     def _restore_figures(self, place: Place, durations: Mapping[Place, timedelta]) -> RestoreFigures | None:
-        """The figures of its restores. None if their CRD is not installed."""
+        """Return the metrics of a cluster's restores, or None if their CRD is not installed."""
         if not self._runtime.cache.has_restores:
             return None
-        counted = self._restore_runtime.counted.get(place) or RestoreCounts()
+        counts = self._restore_runtime.counted.get(place) or RestoreCounts()
         return RestoreFigures(
-            succeeded=counted.succeeded,
-            failed=counted.failed,
-            unknown=counted.unknown,
-            sealed=counted.sealed,
+            succeeded=counts.succeeded,
+            failed=counts.failed,
+            unknown=counts.unknown,
+            sealed=counts.sealed,
             last_duration=durations.get(place),
         )
 
     # --- the loops ------------------------------------------------------------------------------
 
     async def begin(self) -> None:
-        """List everything, before anything is decided."""
+        """Fill the cache with an initial listing, before anything is reconciled."""
         await self._list()
         self.source.complete = True
-        where = ", ".join(self._namespaces) if self._namespaces else "all namespaces"
-        self._log.write(f"managing {count_in_words(len(self._runtime.cache.clusters), 'cluster')} in {where}")
+        scope = ", ".join(self._namespaces) if self._namespaces else "all namespaces"
+        self._log.write(f"managing {count_in_words(len(self._runtime.cache.clusters), 'cluster')} in {scope}")
         self._clusters.alive_at = self._restores.alive_at = self._clock.monotonic()
 
     async def manage(self) -> None:
-        """Manage until this is cancelled.
+        """Run the loops and watches until cancelled.
 
-        Raises DataRestoredError when everything must be listed anew, by another leader.
+        Raises DataRestoredError if a new leader must list everything again.
         """
-        never, lost = asyncio.Event(), LostEvents(self._runtime.cache, self._clock.now())
+        never_stop = asyncio.Event()
+        lost_events = LostEvents(self._runtime.cache, self._clock.now())
         try:
             async with asyncio.TaskGroup() as tasks:
-                tasks.create_task(self._clusters.run(never))
-                tasks.create_task(self._restores.run(never))
+                tasks.create_task(self._clusters.run(never_stop))
+                tasks.create_task(self._restores.run(never_stop))
                 tasks.create_task(self._check_runs())
                 tasks.create_task(self._check_data())
-                tasks.create_task(lost.write(self._api, self._namespaces, partial(self._log_error, "")))
+                tasks.create_task(
+                    lost_events.write(self._api, self._namespaces, partial(self._log_error, ""))
+                )
                 await self._watch(tasks)
         except ExceptionGroup as group:
             raise group.exceptions[0] from group
@@ -211,18 +216,19 @@ class OperatorLeader:
             await self._clusters.caught_up(CATCH_UP_STEP)
         watches = Watches(self._api, cache, self._relist_requested.set, partial(self._log_error, ""))
         tasks.create_task(self._staleness.run(watches))
-        known = set(cache.kinds)
+        known_kinds = set(cache.kinds)
         while True:
             watches.follow(tasks)
             await self._relist_requested.wait()
             await asyncio.sleep(SETTLE)
             self._relist_requested.clear()
             await self._list()
-            for version, plural in sorted(cache.kinds - known):
+            for version, plural in sorted(cache.kinds - known_kinds):
                 self._log.write(f"{plural} of {version} are now served", reason="CrdInstalled", warning=True)
-            known |= cache.kinds
+            known_kinds |= cache.kinds
 
     async def _check_runs(self) -> None:
+        """Periodically start the waiting runs, and check for stuck ones."""
         run_watch = RunWatch(self._api, self._runtime, self._clock)
         while True:
             try:
@@ -235,49 +241,56 @@ class OperatorLeader:
             await asyncio.sleep(CHECK_RUNS_EVERY)
 
     async def _check_data(self) -> None:
-        """The first comparison is with the listing: the data may be restored right after it."""
-        listed = (each for scope, each in self._runtime.cache.listed_at.items() if scope[0] in CLUSTER_KINDS)
-        newest = next(filter(None, listed), "")
+        """Poll for new CRDs, and raise DataRestoredError if the API server's resource version goes backwards.
+
+        The first comparison is with the listing, because the data may be restored right after it.
+        """
+        listed_versions = (
+            version for scope, version in self._runtime.cache.listed_at.items() if scope[0] in CLUSTER_KINDS
+        )
+        last_version = next(filter(None, listed_versions), "")
         while True:
             await asyncio.sleep(self._check_data_every)
             try:
                 await self._check_kinds()
-                kind = next(each for each in CLUSTER_KINDS if each in self._runtime.cache.kinds)
+                kind = next(
+                    candidate for candidate in CLUSTER_KINDS if candidate in self._runtime.cache.kinds
+                )
                 version = await self._api.data_version(kind, next(iter(self._namespaces), ""))
             except KubernetesError as error:
                 self._log_error("", error)
             else:
-                if newest and version != newest and not is_newer(version, newest):
+                if last_version and version != last_version and not is_newer(version, last_version):
                     raise DataRestoredError("the API server's data was rolled back")
-                newest = version
+                last_version = version
 
     async def _check_kinds(self) -> None:
-        """Have everything listed again if a kind is installed that is not watched."""
+        """Request a new listing if the API server serves one of our kinds that is not being watched."""
         for kind in sorted({*CLUSTER_KINDS, *RESTORE_KINDS} - self._runtime.cache.kinds):
             if await self._api.serves(kind):
                 self._relist_requested.set()
 
     async def _list(self) -> None:
-        """List everything; repeats until the API server answers."""
-        pause = FIRST_PAUSE
+        """List everything, with backoff until that succeeds. Denied namespaces are retried later."""
+        backoff = FIRST_PAUSE
         while True:
             try:
-                refused = await self._runtime.begin(self._namespaces or ("",))
+                denied = await self._runtime.begin(self._namespaces or ("",))
             except KubernetesError as error:
                 self._log_error("", error)
                 self.source.note_unlisted([error])
             else:
-                self.source.note_unlisted(list(refused.values()))
-                for refusal in refused.values():
-                    self._log_error("", refusal)
+                self.source.note_unlisted(list(denied.values()))
+                for denial in denied.values():
+                    self._log_error("", denial)
                 if self._retry_refused is not None:
                     self._retry_refused.cancel()
-                if refused:
+                if denied:
                     loop = asyncio.get_running_loop()
                     self._retry_refused = loop.call_later(RETRY_REFUSED_AFTER, self._relist_requested.set)
                 return
-            await asyncio.sleep(pause)
-            pause = min(pause * 2, LONGEST_PAUSE)
+            await asyncio.sleep(backoff)
+            backoff = min(backoff * 2, LONGEST_PAUSE)
 
     # --- the log -------------------------------------------------------------------------------
 

@@ -1,4 +1,4 @@
-"""The manager's log: one line for each event, as text or as JSON. It gets no secrets."""
+"""The manager's log: one line per event, as text or as JSON. Secrets are never passed to it."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import TextIO
 
 from bao_backup.core.errors.base import BaoBackupError, one_line
 
-#: Equal records of a library are logged only once in this number of seconds.
+#: A library's identical records are logged only once within this many seconds.
 REPEAT_AFTER = 60.0
 
 
@@ -20,8 +20,8 @@ class LineLog:
     """Writes lines to a stream.
 
     Args:
-        form: "text" or "json".
-        verbose: also the details of errors.
+        log_format: "text" or "json".
+        verbose: also log the traceback of an error's cause.
         stream: standard error by default.
     """
 
@@ -39,14 +39,16 @@ class LineLog:
         warning: bool = False,
         error: BaoBackupError | None = None,
     ) -> None:
-        """Write one event; `reason` is for machines."""
+        """Write one event. `reason` is machine-readable."""
         time = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         level = "warning" if warning else "info"
         if self._form == "json":
             fields = {"time": time, "level": level, "cluster": cluster, "reason": reason}
-            line = json.dumps({k: v for k, v in fields.items() if v} | {"message": one_line(message)})
+            line = json.dumps(
+                {name: value for name, value in fields.items() if value} | {"message": one_line(message)}
+            )
         else:
-            parts = (time, level.upper(), cluster, reason and f"{reason}:", one_line(message))
+            parts = (time, level.upper(), cluster, f"{reason}:" if reason else "", one_line(message))
             line = " ".join(part for part in parts if part)
         if self._verbose and error is not None and error.__cause__ is not None:
             line += "\n" + "".join(traceback.format_exception(error.__cause__)).rstrip()
@@ -54,7 +56,7 @@ class LineLog:
             print(line, file=self._stream, flush=True)
 
     def capture(self, *libraries: str) -> None:
-        """Write the errors that these libraries log into this log, and drop their other records."""
+        """Redirect the errors of these libraries' loggers to this log, and drop their other records."""
         for name in libraries:
             logger = logging.getLogger(name)
             logger.handlers = [_Lines(self)]
@@ -63,7 +65,7 @@ class LineLog:
 
 
 class _Lines(logging.Handler):
-    """Writes records of libraries. Equal ones are logged once a minute, since libraries repeat them."""
+    """Forwards library records to a `LineLog`. Repeats are logged at most once a minute."""
 
     def __init__(self, log: LineLog) -> None:
         super().__init__()
@@ -71,10 +73,12 @@ class _Lines(logging.Handler):
         self._written: dict[str, float] = {}
 
     def emit(self, record: logging.LogRecord) -> None:
-        kind = str(record.msg)
-        if record.created - self._written.get(kind, 0.0) < REPEAT_AFTER:
+        template = str(record.msg)
+        if record.created - self._written.get(template, 0.0) < REPEAT_AFTER:
             return
-        self._written = {each: at for each, at in self._written.items() if record.created - at < REPEAT_AFTER}
-        self._written[kind] = record.created
+        self._written = {
+            logged: time for logged, time in self._written.items() if record.created - time < REPEAT_AFTER
+        }
+        self._written[template] = record.created
         # Without the traceback: it may contain anything.
         self._log.write(record.getMessage(), reason="LibraryError", warning=True)

@@ -1,4 +1,4 @@
-"""Metrics made from the status and the findings at each request, under the existing operator's names."""
+"""Prometheus metrics under the existing operator's names, computed from status and findings."""
 
 from __future__ import annotations
 
@@ -58,76 +58,86 @@ class ClusterFigures(NamedTuple):
 GAUGES: dict[str, tuple[str, Callable[[ClusterFigures], float | None]]] = {
     "openbao_backup_last_success_timestamp": (
         "Unix time at which the last good backup finished.",
-        lambda c: c.status.last_backup_time.timestamp() if c.status.last_backup_time else None,
+        lambda cluster: (
+            cluster.status.last_backup_time.timestamp() if cluster.status.last_backup_time else None
+        ),
     ),
     "openbao_backup_last_attempt_timestamp": (
         "Unix time at which the last attempt started.",
-        lambda c: c.status.last_attempt_time.timestamp() if c.status.last_attempt_time else None,
+        lambda cluster: (
+            cluster.status.last_attempt_time.timestamp() if cluster.status.last_attempt_time else None
+        ),
     ),
     "openbao_backup_last_duration_seconds": (
         "Duration of the last good backup.",
-        lambda c: _seconds_of(c.status.last_backup_duration),
+        lambda cluster: _seconds_of(cluster.status.last_backup_duration),
     ),
     "openbao_backup_last_size_bytes": (
         "Size of the last good backup.",
-        lambda c: c.status.last_backup_size if c.status.last_backup_time else None,
+        lambda cluster: cluster.status.last_backup_size if cluster.status.last_backup_time else None,
     ),
     "openbao_backup_consecutive_failures": (
         "Scheduled backups that failed since the last good backup.",
-        lambda c: c.status.consecutive_failures,
+        lambda cluster: cluster.status.consecutive_failures,
     ),
     "openbao_backup_in_progress": (
         "1 while a run is in progress.",
-        lambda c: last_backup_of(c.status) is LastBackup.RUNNING,
+        lambda cluster: last_backup_of(cluster.status) is LastBackup.RUNNING,
     ),
     "openbao_backup_next_scheduled_timestamp": (
         "Unix time of the next scheduled backup.",
-        lambda c: c.status.next_scheduled_backup.timestamp() if c.status.next_scheduled_backup else None,
+        lambda cluster: (
+            cluster.status.next_scheduled_backup.timestamp() if cluster.status.next_scheduled_backup else None
+        ),
     ),
     "openbao_backup_state": (
         "0: no backup yet, 1: the last one is good, 2: the last one failed, 3: one is in progress.",
-        lambda c: last_backup_of(c.status),
+        lambda cluster: last_backup_of(cluster.status),
     ),
     "openbao_backup_configuration_proven": (
         "1 if the last configuration check succeeded, 0 if it failed.",
-        lambda c: verdict(c.status, CONDITION),
+        lambda cluster: verdict(cluster.status, CONDITION),
     ),
     "openbao_backup_primary_target_works": (
         "0 while backups go to a fallback target, 1 once the primary target takes them again.",
-        lambda c: verdict(c.status, PRIMARY_WORKS),
+        lambda cluster: verdict(cluster.status, PRIMARY_WORKS),
     ),
     "openbao_backup_inventory_dropped": (
         "1 while the condition InventoryDropped is true: a backup has shrunk.",
-        lambda c: verdict(c.status, "InventoryDropped"),
+        lambda cluster: verdict(cluster.status, "InventoryDropped"),
     ),
     "openbao_backup_retention_enforced": (
         "1 while the condition RetentionEnforced is true, 0 when it is false.",
-        lambda c: verdict(c.status, "RetentionEnforced"),
+        lambda cluster: verdict(cluster.status, "RetentionEnforced"),
     ),
     "openbao_restore_duration_seconds": (
         "Duration of the last successful restore of the cluster.",
-        lambda c: (
-            c.restores.last_duration.total_seconds() if c.restores and c.restores.last_duration else None
+        lambda cluster: (
+            cluster.restores.last_duration.total_seconds()
+            if cluster.restores and cluster.restores.last_duration
+            else None
         ),
     ),
 }
 
 
 def _last_success(status: BackupStatus, kind: Upkeep) -> float | None:
-    own = kind.status_in(status)
-    return own.last_success_time.timestamp() if own and own.last_success_time else None
+    task_status = kind.status_in(status)
+    return (
+        task_status.last_success_time.timestamp() if task_status and task_status.last_success_time else None
+    )
 
 
 def _upkeep_gauges(kind: Upkeep) -> dict[str, tuple[str, Callable[[ClusterFigures], float | None]]]:
-    """The gauges of one kind of scheduled work beside the backups."""
+    """Return the gauge definitions for one kind of maintenance."""
     return {
         f"{kind.metric}_success": (
             f"1 while the condition {kind.condition} is true, 0 when it is false.",
-            lambda c: verdict(c.status, kind.condition),
+            lambda cluster: verdict(cluster.status, kind.condition),
         ),
         f"{kind.metric}_last_success_timestamp_seconds": (
             f"Unix time of the last successful {kind.task}.",
-            lambda c: _last_success(c.status, kind),
+            lambda cluster: _last_success(cluster.status, kind),
         ),
     }
 
@@ -139,11 +149,11 @@ for _kind in UPKEEP:
 HEALTH_GAUGES: dict[str, tuple[str, Callable[[ClusterHealth], float | None]]] = {
     "openbao_backup_health": (
         "0: no finding, 1: warnings, 2: a critical finding.",
-        lambda c: _LEVELS[worst_of(c.findings)],
+        lambda cluster: _LEVELS[worst_of(cluster.findings)],
     ),
     "openbao_backup_overdue_timestamp_seconds": (
         "Unix time at which the next backup becomes overdue.",
-        lambda c: c.deadline.end.timestamp() if c.deadline else None,
+        lambda cluster: cluster.deadline.end.timestamp() if cluster.deadline else None,
     ),
 }
 #: name -> help, value of one kind of work on a secondary target (None: unknown)
@@ -166,43 +176,49 @@ FINDINGS = {
 
 #: name -> help, value of a cluster (None: not counted by this manager)
 COUNTERS: dict[str, tuple[str, Callable[[ClusterFigures], int | None]]] = {
-    "openbao_backup_success_total": ("Runs that stored a backup.", lambda c: c.succeeded),
-    "openbao_backup_failure_total": ("Runs that failed.", lambda c: c.failed),
-    "openbao_backup_retention_deleted_total": ("Backups that retention dropped.", lambda c: c.dropped),
+    "openbao_backup_success_total": ("Runs that stored a backup.", lambda cluster: cluster.succeeded),
+    "openbao_backup_failure_total": ("Runs that failed.", lambda cluster: cluster.failed),
+    "openbao_backup_retention_deleted_total": (
+        "Backups that retention dropped.",
+        lambda cluster: cluster.dropped,
+    ),
     "openbao_restore_total": (
         "Finished restores of the cluster.",
-        lambda c: c.restores.succeeded + c.restores.failed if c.restores else None,
+        lambda cluster: cluster.restores.succeeded + cluster.restores.failed if cluster.restores else None,
     ),
     "openbao_restore_success_total": (
         "Restores that succeeded.",
-        lambda c: c.restores.succeeded if c.restores else None,
+        lambda cluster: cluster.restores.succeeded if cluster.restores else None,
     ),
     "openbao_restore_failure_total": (
         "Restores that failed, including unknown outcomes and sealed servers.",
-        lambda c: c.restores.failed if c.restores else None,
+        lambda cluster: cluster.restores.failed if cluster.restores else None,
     ),
     "openbao_restore_unknown_total": (
         "Restores with an unknown outcome.",
-        lambda c: c.restores.unknown if c.restores else None,
+        lambda cluster: cluster.restores.unknown if cluster.restores else None,
     ),
     "openbao_restore_sealed_total": (
         "Restores after which the server is sealed, and must be unsealed.",
-        lambda c: c.restores.sealed if c.restores else None,
+        lambda cluster: cluster.restores.sealed if cluster.restores else None,
     ),
 }
 
 
 def _number(value: Callable[[ClusterFigures], float | None], cluster: ClusterFigures) -> float | None:
-    """The value for Prometheus. None if it is out of range, so that the other metrics still appear."""
+    """Return a cluster's value as a float, or None if it is unknown or out of range.
+
+    One bad value must not suppress the other metrics.
+    """
     try:
-        found = value(cluster)
-        return None if found is None else float(found)
+        number = value(cluster)
+        return None if number is None else float(number)
     except (OverflowError, ValueError, OSError):
         return None
 
 
 def _seconds_of(duration: str) -> float | None:
-    """The seconds. None for an invalid duration, which another program may have written."""
+    """Parse a duration into seconds. Returns None if it is invalid: another program may have written it."""
     try:
         return parse_duration(duration).total_seconds() if duration else None
     except ConfigurationError:
@@ -210,13 +226,13 @@ def _seconds_of(duration: str) -> float | None:
 
 
 def verdict(status: BackupStatus, type_: str) -> float | None:
-    """The number of a condition: 1 for True, 0 for False, None for unknown."""
+    """Return a condition as a gauge value: 1 for True, 0 for False, None for unknown."""
     condition = status.condition(type_)
     return {"True": 1.0, "False": 0.0}.get(condition.status) if condition is not None else None
 
 
 class StatusCollector(Collector):
-    """Makes the metrics from the figures at each request."""
+    """Builds the metric families at each scrape."""
 
     def __init__(
         self, figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool, fleet: Fleet | None
@@ -230,17 +246,17 @@ class StatusCollector(Collector):
         yield GaugeMetricFamily(
             READY, "1 while the manager is ready, as reported by /readyz.", value=self._ready
         )
-        for name, (words, value) in GAUGES.items():
-            gauge = GaugeMetricFamily(name, words, labels=LABELS)
+        for name, (help_text, get_value) in GAUGES.items():
+            gauge = GaugeMetricFamily(name, help_text, labels=LABELS)
             for cluster in clusters:
-                if (known := _number(value, cluster)) is not None:
-                    gauge.add_metric((cluster.namespace, cluster.name), known)
+                if (sample := _number(get_value, cluster)) is not None:
+                    gauge.add_metric((cluster.namespace, cluster.name), sample)
             yield gauge
-        for name, (words, count) in COUNTERS.items():
-            counter = CounterMetricFamily(name, words, labels=LABELS)
+        for name, (help_text, get_count) in COUNTERS.items():
+            counter = CounterMetricFamily(name, help_text, labels=LABELS)
             for cluster in clusters:
-                if (counted := _number(count, cluster)) is not None:
-                    counter.add_metric((cluster.namespace, cluster.name), counted)
+                if (total := _number(get_count, cluster)) is not None:
+                    counter.add_metric((cluster.namespace, cluster.name), total)
             yield counter
         yield from _target_metrics(clusters)
         if self._fleet is not None:
@@ -248,38 +264,47 @@ class StatusCollector(Collector):
 
 
 def _target_metrics(clusters: Iterable[ClusterFigures]) -> Iterator[Metric]:
-    work = [
-        (c, kind.at(each.name))
-        for c in clusters
-        for each in c.status.secondary_targets
+    tasks = [
+        (cluster, kind.at(target.name))
+        for cluster in clusters
+        for target in cluster.status.secondary_targets
         for kind in OF_TARGETS
     ]
-    for name, (words, value) in TARGET_GAUGES.items():
-        gauge = GaugeMetricFamily(name, words, labels=LABELS + TARGET_LABELS)
-        for cluster, kind in work:
-            if (known := value(cluster.status, kind)) is not None:
-                gauge.add_metric((cluster.namespace, cluster.name, kind.target, kind.task), known)
+    for name, (help_text, get_value) in TARGET_GAUGES.items():
+        gauge = GaugeMetricFamily(name, help_text, labels=LABELS + TARGET_LABELS)
+        for cluster, kind in tasks:
+            if (sample := get_value(cluster.status, kind)) is not None:
+                gauge.add_metric((cluster.namespace, cluster.name, kind.target, kind.task), sample)
         yield gauge
 
 
 def _health_metrics(fleet: Fleet) -> Iterator[Metric]:
-    for name, (words, value) in HEALTH_GAUGES.items():
-        gauge = GaugeMetricFamily(name, words, labels=LABELS)
+    for name, (help_text, get_value) in HEALTH_GAUGES.items():
+        gauge = GaugeMetricFamily(name, help_text, labels=LABELS)
         for cluster in fleet.clusters:
-            if (known := value(cluster)) is not None:
-                gauge.add_metric((cluster.namespace, cluster.name), known)
+            if (sample := get_value(cluster)) is not None:
+                gauge.add_metric((cluster.namespace, cluster.name), sample)
         yield gauge
-    of_clusters = (((c.namespace, c.name), each) for c in fleet.clusters for each in c.findings)
-    yield _finding_metric(FINDING, LABELS, of_clusters)
-    yield _finding_metric(MANAGER_FINDING, (), (((), each) for each in fleet.findings))
+    cluster_findings = (
+        ((cluster.namespace, cluster.name), finding)
+        for cluster in fleet.clusters
+        for finding in cluster.findings
+    )
+    manager_findings = (((), finding) for finding in fleet.findings)
+    yield _finding_metric(FINDING, LABELS, cluster_findings)
+    yield _finding_metric(MANAGER_FINDING, (), manager_findings)
 
 
 def _finding_metric(
     name: str, labels: tuple[str, ...], findings: Iterable[tuple[tuple[str, ...], Finding]]
 ) -> Metric:
+    """Build a gauge with a series per finding. Each finding comes with its values for `labels`."""
     gauge = GaugeMetricFamily(name, FINDINGS[name], labels=labels + FINDING_LABELS)
-    # Each series once: Prometheus refuses a repeated one.
-    for values in dict.fromkeys((*of, each.code, each.severity, each.subject) for of, each in findings):
+    series = (
+        (*label_values, finding.code, finding.severity, finding.subject) for label_values, finding in findings
+    )
+    # Prometheus rejects duplicate series.
+    for values in dict.fromkeys(series):
         gauge.add_metric(tuple(map(str, values)), 1)
     return gauge
 
@@ -287,7 +312,7 @@ def _finding_metric(
 def exposition(
     figures: Callable[[], Iterable[ClusterFigures]], *, ready: bool = True, fleet: Fleet | None = None
 ) -> bytes:
-    """The metrics in Prometheus' text format."""
+    """Render the metrics in the Prometheus text format."""
     registry = CollectorRegistry()
     registry.register(StatusCollector(figures, ready=ready, fleet=fleet))
     return generate_latest(registry)

@@ -1,4 +1,4 @@
-"""The thread in which a manager sends notifications, apart from its loop."""
+"""The thread in which a manager sends notifications, independently of its reconcile loop."""
 
 from __future__ import annotations
 
@@ -19,27 +19,31 @@ from bao_backup.managers.health import HealthBoard
 from bao_backup.managers.logs import LineLog
 from bao_backup.ports.notifier import LedgerStore, Notifiers, without_pings
 
-#: The pause between rounds, in seconds. It grows with the fleet, so that rounds take little CPU time.
-SHORTEST_PAUSE, LONGEST_PAUSE = 0.5, 15.0
+#: The limits of the delay between rounds, in seconds. It grows with the fleet, to keep CPU usage low.
+SHORTEST_PAUSE = 0.5
+LONGEST_PAUSE = 15.0
 _PAUSE_PER_CPU_SECOND = 200
 
 
 class Notifications:
-    """Sends the findings of a manager that leads. One that cannot lead tells only why.
+    """Sends the leader's findings. A manager that is not the leader only reports what keeps it from leading.
 
     Args:
-        receivers: who is told. They are read again in each round.
-        source: the sender, for people.
-        health: has the findings, and gets those about receivers.
-        alive: whether the manager's loop runs.
-        log: gets what was sent, and errors.
+        receivers: the receivers, which are reloaded in each round.
+        source: the sender's name in messages.
+        health: supplies the findings, and receives those about receivers.
+        alive: whether the manager's loop is responsive.
+        log: receives deliveries and errors.
     """
 
     def __init__(
         self, receivers: Receivers, source: str, health: HealthBoard, alive: Callable[[], bool], log: LineLog
     ) -> None:
-        self._receivers, self._source, self._health = receivers, source, health
-        self._alive, self._log = alive, log
+        self._receivers = receivers
+        self._source = source
+        self._health = health
+        self._alive = alive
+        self._log = log
         self._leader: Dispatcher | None = None
         self._standby = Dispatcher(MemoryStore(), source, SystemClock(), self._write)
         self._obstacles: set[tuple[str, str]] = set()
@@ -48,61 +52,75 @@ class Notifications:
 
     @contextmanager
     def sending(self, store: LedgerStore, *, always: bool = False) -> Iterator[None]:
-        """Send while the block runs. Its end waits for nothing: the ledger has what is owed.
+        """Send notifications in a background thread for the duration of the block.
 
-        With `always`, the store remembers the clusters also while there is no receiver.
+        Leaving the block does not wait, because the ledger keeps what is pending. With `always_save`, the
+        roster is saved even if there are no receivers.
         """
         stop = threading.Event()
-        new_term = partial(Dispatcher, store, self._source, SystemClock(), self._write, always=always)
-        threading.Thread(target=self._run, args=(new_term, stop), name="notifications", daemon=True).start()
+        create_dispatcher = partial(
+            Dispatcher, store, self._source, SystemClock(), self._write, always=always
+        )
+        threading.Thread(
+            target=self._run, args=(create_dispatcher, stop), name="notifications", daemon=True
+        ).start()
         try:
             yield
         finally:
             stop.set()
 
     def _run(self, new_term: Callable[[], Dispatcher], stop: threading.Event) -> None:
-        pause, failure = SHORTEST_PAUSE, ""
-        while not stop.wait(min(max(pause, SHORTEST_PAUSE), LONGEST_PAUSE)):
+        """Run rounds until `stop` is set. An error that repeats is logged only once."""
+        delay = SHORTEST_PAUSE
+        last_error_message = ""
+        while not stop.wait(min(max(delay, SHORTEST_PAUSE), LONGEST_PAUSE)):
             try:
                 notifiers = self._read_receivers()
-                began = time.thread_time()
+                cpu_start = time.thread_time()
                 self._step(new_term, notifiers)
-                pause, failure = (time.thread_time() - began) * _PAUSE_PER_CPU_SECOND, ""
+                delay = (time.thread_time() - cpu_start) * _PAUSE_PER_CPU_SECOND
+                last_error_message = ""
             except Exception as error:  # noqa: BLE001 - the next round may succeed; meanwhile no ping is sent
-                known = (
+                failure = (
                     error if isinstance(error, BaoBackupError) else InternalError.unforeseen("notify", error)
                 )
-                if known.message != failure:
-                    self._write(failure := known.message, known)
+                if failure.message != last_error_message:
+                    last_error_message = failure.message
+                    self._write(failure.message, failure)
 
     def _step(self, new_term: Callable[[], Dispatcher], notifiers: Notifiers) -> None:
+        """Run one round: the leader's dispatcher if this manager leads, then the standby dispatcher."""
         fleet = self._health.fleet()
         if fleet.leads:
-            # Each term reads the ledger again: another replica may have led meanwhile.
+            # Each leadership term reloads the ledger, because another replica may have led meanwhile.
             self._leader = self._leader or new_term()
             alive = self._alive()
             self._health.report("notify", self._leader.step(fleet, notifiers, alive=alive))
             self._health.deliveries = self._leader.deliveries
-            # After the whole process was stopped, this thread may wake before the loop: ask twice.
+            # After the process was suspended, this thread may wake before the loop, so require two rounds.
             self._hung = 0 if alive else self._hung + 1
-            self._health.report(
-                "loop", [manager_down(fleet.at, "the manager's loop is stuck")] * (self._hung > 1)
-            )
+            loop_findings = [manager_down(fleet.at, "the manager's loop is stuck")] if self._hung > 1 else []
+            self._health.report("loop", loop_findings)
         elif self._leader is not None:
             self._leader = None
             self._health.report("notify", ())
             self._health.report("loop", ())
             return
-        # Obstacles to leading are told once they have lasted for two rounds, and until they end.
-        lasting = tuple(each for each in fleet.findings if (each.code, each.subject) in self._obstacles)
-        self._obstacles = {(each.code, each.subject) for each in (lasting if fleet.leads else fleet.findings)}
-        self._standby.step(Fleet(at=fleet.at, findings=lasting), without_pings(notifiers))
+        # A standby's findings are sent once they have lasted for two rounds. They are tracked until they
+        # end, even if it becomes the leader.
+        persistent = tuple(
+            finding for finding in fleet.findings if (finding.code, finding.subject) in self._obstacles
+        )
+        tracked = persistent if fleet.leads else fleet.findings
+        self._obstacles = {(finding.code, finding.subject) for finding in tracked}
+        self._standby.step(Fleet(at=fleet.at, findings=persistent), without_pings(notifiers))
 
     def _read_receivers(self) -> Notifiers:
+        """Reload the receivers, and log them if they have changed."""
         notifiers = self._receivers.read()
         names = ", ".join(
-            f"{name} (unusable: {each.message})" if isinstance(each, BaoBackupError) else name
-            for name, each in notifiers.items()
+            f"{name} (unusable: {notifier.message})" if isinstance(notifier, BaoBackupError) else name
+            for name, notifier in notifiers.items()
         )
         if names != self._described:
             self._described = names

@@ -1,4 +1,4 @@
-"""The manager on Kubernetes: which of several replicas leads, and the probes of each."""
+"""The manager on Kubernetes: leader election between its replicas, and their probes."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from bao_backup.managers.leader import DataRestoredError, OperatorLeader
 from bao_backup.managers.logs import LineLog
 from bao_backup.managers.metrics import ClusterFigures
 
-#: The loop wakes every second. It counts as hung if it did not wake for this number of seconds.
+#: The loop wakes every second. It counts as hung after this many seconds without waking.
 ALIVE_WITHIN = 30.0
 #: How often to report why this replica does not have the Lease, in seconds.
 SEE_EVERY = 1.0
-#: An API server that is away for a shorter time is restarting: a replica that waits for the Lease is quiet.
+#: A shorter API server outage counts as a restart: a replica that waits for the Lease raises no finding.
 LONGEST_RESTART = timedelta(minutes=3)
 
 
@@ -52,8 +52,8 @@ class KubernetesManager:
         namespaces: the namespaces to manage. Empty: all.
         options: the options of all Jobs.
         lease: decides which replica manages. None: there is only one replica.
-        log: gets events and errors.
-        most_runs: the limit on runs at once. 0: no limit.
+        log: receives events and errors.
+        max_runs: the maximum number of concurrent runs. 0: no limit.
     """
 
     def __init__(
@@ -81,26 +81,27 @@ class KubernetesManager:
     # --- probes and metrics --------------------------------------------------------------------
 
     def alive(self) -> bool:
-        """Whether the loop runs, if this replica leads."""
-        leading = self._leading
-        return leading is None or self._clock.monotonic() - leading.alive_at < ALIVE_WITHIN
+        """Whether the leader's loops are responsive. Always true for a standby replica."""
+        leader = self._leading
+        return leader is None or self._clock.monotonic() - leader.alive_at < ALIVE_WITHIN
 
     def ready(self) -> bool:
-        """Whether it leads and its writes are accepted, or it can take over: the API server answers."""
+        """Whether this replica is the leader and can write, or is a standby that can read the Lease."""
         if self._stop.is_set() or not self.alive():
             return False
-        lease, names = self._lease, self._lease_names
+        lease = self._lease
+        names = self._lease_names
         if self._leading is not None or lease is None or names is None:
             return self._leading is not None and self._leading.writes
         return lease.trouble is None and lease.holder not in {"", names.identity}
 
     @property
     def leads(self) -> bool:
-        """Whether this replica leads."""
+        """Whether this replica is the leader."""
         return self._leading is not None
 
     def figures(self) -> list[ClusterFigures]:
-        """The figures of each cluster, for metrics. Empty if another replica leads."""
+        """Return the metrics of each cluster, or [] if this replica is not the leader."""
         return self._leading.figures() if self._leading is not None else []
 
     # --- the program ----------------------------------------------------------------------------
@@ -108,13 +109,13 @@ class KubernetesManager:
     async def run(
         self, beside: Callable[[KubernetesApi], AbstractContextManager[None]] = lambda _: nullcontext()
     ) -> None:
-        """Manage until SIGTERM or SIGINT. Runs are Jobs: they continue, and the next manager finds them.
+        """Run until SIGTERM or SIGINT. Runs are Jobs, so they continue, and the next manager finds them.
 
-        `beside` is entered for as long as the API server's client is open.
+        `api_context` creates a context manager that stays entered while the API client is open.
         """
         self._log.capture("kubernetes_asyncio", "aiohttp", "asyncio")
-        for number in (signal.SIGTERM, signal.SIGINT):
-            asyncio.get_running_loop().add_signal_handler(number, self._stop.set)
+        for signum in (signal.SIGTERM, signal.SIGINT):
+            asyncio.get_running_loop().add_signal_handler(signum, self._stop.set)
         async with open_client(self._configuration) as client, AsyncExitStack() as stack:
             api = KubernetesApi(client)
             stack.enter_context(beside(api))
@@ -133,14 +134,14 @@ class KubernetesManager:
         self._log.write("stopped; runs in progress continue")
 
     async def _unless_stopped(self, work: Coroutine[Any, Any, None]) -> None:
-        """Do the work until it is done or a signal comes."""
+        """Await `work`, and cancel it if a stop signal arrives first."""
         task = asyncio.ensure_future(work)
         stop = asyncio.ensure_future(self._stop.wait())
         try:
             await asyncio.wait((task, stop), return_when=asyncio.FIRST_COMPLETED)
         finally:
-            for each in (task, stop):
-                each.cancel()
+            task.cancel()
+            stop.cancel()
             await asyncio.gather(stop, return_exceptions=True)
         try:
             await task
@@ -149,7 +150,7 @@ class KubernetesManager:
                 raise
 
     async def _take_part(self, api: KubernetesApi, names: LeaseNames) -> None:
-        """Wait for the Lease, manage while this replica has it, and release it at the end."""
+        """Acquire the Lease, lead while this replica holds it, and release it on shutdown."""
         lease = self._lease = Lease(
             api,
             names.namespace,
@@ -167,41 +168,45 @@ class KubernetesManager:
         try:
             await self._unless_stopped(self._lead(api, lease))
         except* _LeaseLostError:
-            held = (
+            why = (
                 f"{lease.holder} holds it" if lease.holder != names.identity else "it was not renewed in time"
             )
-            self._log.write(f"the Lease was lost: {held}", reason="LeaseLost", warning=True)
+            self._log.write(f"the Lease was lost: {why}", reason="LeaseLost", warning=True)
         if self._stop.is_set():
             await lease.release()
 
     async def _acquire(self, lease: Lease) -> None:
-        reported, failing_since, refused_since = "", None, None
-        waiting = asyncio.ensure_future(lease.acquire())
+        """Wait for the Lease. Meanwhile, log its errors, and report persistent ones as a finding."""
+        logged_message = ""
+        failing_since = None
+        denied_since = None
+        acquiring = asyncio.ensure_future(lease.acquire())
         try:
-            while not waiting.done():
-                await asyncio.wait((waiting,), timeout=SEE_EVERY)
-                trouble = lease.trouble
-                if trouble is not None and trouble.message != reported:
-                    self._log.write(trouble.message, reason=trouble.reason, warning=True, error=trouble)
-                reported = trouble.message if trouble is not None else ""
-                now, findings = self._clock.now(), []
-                if trouble is None:
-                    failing_since = refused_since = None
+            while not acquiring.done():
+                await asyncio.wait((acquiring,), timeout=SEE_EVERY)
+                error = lease.trouble
+                if error is not None and error.message != logged_message:
+                    self._log.write(error.message, reason=error.reason, warning=True, error=error)
+                logged_message = error.message if error is not None else ""
+                now = self._clock.now()
+                findings = []
+                if error is None:
+                    failing_since = denied_since = None
                 else:
                     failing_since = failing_since or now
-                    refused_since = None if trouble.transient else refused_since or now
-                    refused = refused_since is not None and lasts(trouble, refused_since, now)
-                    if refused or now - failing_since >= LONGEST_RESTART:
-                        findings.append(writes_refused(failing_since, trouble))
+                    denied_since = None if error.transient else denied_since or now
+                    is_denied = denied_since is not None and lasts(error, denied_since, now)
+                    if is_denied or now - failing_since >= LONGEST_RESTART:
+                        findings.append(writes_refused(failing_since, error))
                 self.health.report("lease", findings)
-            waiting.result()
+            acquiring.result()
         finally:
-            waiting.cancel()
-            await asyncio.gather(waiting, return_exceptions=True)
+            acquiring.cancel()
+            await asyncio.gather(acquiring, return_exceptions=True)
 
     async def _lead(self, api: KubernetesApi, lease: Lease | None) -> None:
-        """Manage until the Lease is lost or a signal comes."""
-        leading = OperatorLeader(
+        """Act as the leader until the Lease is lost or the task is cancelled."""
+        leader = OperatorLeader(
             api,
             self._namespaces,
             options=self._options,
@@ -214,12 +219,14 @@ class KubernetesManager:
             async with asyncio.TaskGroup() as tasks:
                 if lease is not None:
                     tasks.create_task(self._keep(lease))
-                self.health.source, self.health.told_once = leading.source, leading.source.restore_findings
-                await leading.begin()
-                self._leading = leading
-                await leading.manage()
+                self.health.source = leader.source
+                self.health.told_once = leader.source.restore_findings
+                await leader.begin()
+                self._leading = leader
+                await leader.manage()
         finally:
-            self._leading = self.health.source = None
+            self._leading = None
+            self.health.source = None
 
     async def _keep(self, lease: Lease) -> None:
         await lease.keep()

@@ -1,4 +1,4 @@
-"""The health of the operator's clusters: the source of its board, and the condition `Ready`."""
+"""Feeds the operator's clusters to its `HealthBoard`, and maintains their `Ready` condition."""
 
 from __future__ import annotations
 
@@ -22,30 +22,30 @@ from bao_backup.flows.manager.reconcile import reconcile
 from bao_backup.managers.health import KnownCluster
 from bao_backup.ports import Clock
 
-#: The same `Ready` is written again only after this time: another operator may remove it at each write.
+#: The minimum time between writes of the same `Ready`: another operator may remove it at each write.
 REWRITE_AFTER = timedelta(minutes=1)
-#: So long after a restore, a receiver that has not heard of its findings is still told.
+#: How long after a restore its findings are still sent to receivers that have not had them.
 TELL_FOR = timedelta(days=3)
 
 
 class KubernetesClusters:
-    """The `ClusterSource` of the operator. It also keeps `Ready` right while the status does not change."""
+    """The operator's `ClusterSource`. It also updates `Ready` when only the time has changed."""
 
     def __init__(self, runtime: KubernetesRuntime, staleness: StalenessCheck, clock: Clock) -> None:
         self._runtime = runtime
         self._clock = clock
         self._staleness = staleness
         self._listed = False
-        #: The errors of the last listing, and since when listings fail.
+        #: The errors of the last listing, and since when listings have been failing.
         self._unlisted: tuple[Sequence[KubernetesError], datetime] = (), clock.now()
-        #: uid -> the message of the last `Ready` that was written alone, and when
+        #: uid -> the message and time of the last write that only changed `Ready`
         self._written: dict[str, tuple[str, datetime]] = {}
-        #: uids of clusters that are known to stand in both groups
+        #: The uids of clusters that were reported to exist in both API groups.
         self._twins: set[str] = set()
 
     @property
     def complete(self) -> bool:
-        """Whether the clusters were listed. After a denial that may pass, nobody knows which ones exist."""
+        """Whether the clusters were listed. False while a listing error may still be transient."""
         return self._listed and (not self._unlisted[0] or bool(self._listing_findings()))
 
     @complete.setter
@@ -53,42 +53,44 @@ class KubernetesClusters:
         self._listed = listed
 
     def versions(self) -> Mapping[str, object]:
-        """As `ClusterSource.versions`."""
+        """Return the cached clusters by uid. Each serves as its own version."""
         return dict(self._runtime.cache.clusters)
 
     def read(self, uids: Iterable[str]) -> Iterator[tuple[str, KnownCluster]]:
-        """As `ClusterSource.read`."""
+        """Yield (uid, cluster) for each of these clusters that is still cached."""
         for uid in uids:
             if cached := self._runtime.cache.clusters.get(uid):
                 _, problems = self._runtime.read_document(cached)
-                status, document = cached.read_status(), partial(self._document_of, cached)
-                yield (
-                    uid,
-                    KnownCluster(
-                        cached.namespace, cached.name, cached.generation, status, problems, document
-                    ),
+                status = cached.read_status()
+                read_document = partial(self._document_of, cached)
+                cluster = KnownCluster(
+                    cached.namespace, cached.name, cached.generation, status, problems, read_document
                 )
+                yield uid, cluster
 
     def findings(self) -> tuple[Finding, ...]:
-        """As `ClusterSource.findings`."""
+        """Return the findings about failed listings, rejected writes and stalled watches."""
         return (*self._listing_findings(), *self._runtime.refusals.findings(), *self._staleness.findings)
 
     def restore_findings(self, now: datetime) -> Iterator[tuple[str, Finding]]:
-        """What to tell of recent restores, each with its cluster. Any thread may ask."""
+        """Yield the findings of recent restores, each with its cluster's NAMESPACE/NAME. Thread-safe."""
         for cached in self._runtime.cache.all_restores():
-            if any(sign.encode() in cached.status for sign in SIGNS):
+            if any(marker.encode() in cached.status for marker in SIGNS):
                 for finding in findings_of_restore(cached.namespace, cached.name, cached.read_status()):
                     if now - finding.since < TELL_FOR:
                         yield f"{cached.namespace}/{cached.cluster}", finding
 
     def note_unlisted(self, errors: Sequence[KubernetesError]) -> None:
-        """Note the errors of the last listing, if any."""
-        before, since = self._unlisted
-        self._unlisted = errors, since if before else self._clock.now()
+        """Record the errors of the last listing, if any."""
+        previous_errors, since = self._unlisted
+        if not previous_errors:
+            since = self._clock.now()
+        self._unlisted = (errors, since)
 
     def _listing_findings(self) -> tuple[Finding, ...]:
-        (errors, since), now = self._unlisted, self._clock.now()
-        return listing_findings([each for each in errors if lasts(each, since, now)], since)
+        errors, since = self._unlisted
+        now = self._clock.now()
+        return listing_findings([error for error in errors if lasts(error, since, now)], since)
 
     def forget(self, uid: str) -> None:
         """Forget a deleted cluster."""
@@ -102,30 +104,33 @@ class KubernetesClusters:
             self._twins.add(uid)
             await self._runtime.record_event(uid, twin_ignored(cached))
         try:
-            wake = await reconcile(self._runtime, self._clock, uid)
+            wake_at = await reconcile(self._runtime, self._clock, uid)
         except BaoBackupError:
             if uid not in self._runtime.refusals:
                 with suppress(KubernetesError):  # report the first error
                     await self._update_ready(uid)
             raise
-        if wake is not None and wake <= self._clock.now():
-            return wake  # the status was not written, and the next round follows at once
+        if wake_at is not None and wake_at <= self._clock.now():
+            return wake_at  # the status was not written, and the next round follows immediately
         changes_at = await self._update_ready(uid)
         self._runtime.refusals.forget(uid)
-        return min(filter(None, (wake, changes_at)), default=None)
+        return min(filter(None, (wake_at, changes_at)), default=None)
 
     async def _update_ready(self, uid: str) -> datetime | None:
-        """Write `Ready` if it is outdated. Returns when to look again."""
-        cached, now = self._runtime.cache.clusters.get(uid), self._clock.now()
+        """Write `Ready` if it is outdated. Returns when to check again."""
+        cached = self._runtime.cache.clusters.get(uid)
+        now = self._clock.now()
         status = cached.read_status() if cached else None
         if cached is None or status is None or status.observed_generation != cached.generation:
             return None
         ready, changes_at = self._runtime.ready_of(cached, status)
         if not self._runtime.writes.changes_ready(cached, ready):
             return changes_at
-        message, before = ready.message if ready else "", self._written.get(uid)
-        if before is not None and before[0] == message and before[1] <= now < before[1] + REWRITE_AFTER:
-            return before[1] + REWRITE_AFTER
+        message = ready.message if ready else ""
+        if last_write := self._written.get(uid):
+            last_message, written_at = last_write
+            if last_message == message and written_at <= now < written_at + REWRITE_AFTER:
+                return written_at + REWRITE_AFTER
         if not await self._runtime.save(uid, cached.version, status, cached.read_lock()):
             return now
         self._written[uid] = (message, now)

@@ -1,4 +1,4 @@
-"""The routes of the status page. It shows what the manager knows, and causes no request of its own."""
+"""The routes of the status page. It shows the manager's state, and sends no requests of its own."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from bao_backup.pages.status import STATES, Event, Filter, cluster_page, fleet_p
 
 #: How many events a cluster's page shows.
 SHOWN_EVENTS = 10
-#: Of how many clusters, deleted ones too, the events are kept in memory.
+#: The maximum number of clusters, including deleted ones, whose events are kept in memory.
 MOST_REMEMBERED = 20_000
 _LONGEST_MESSAGE = 1000
 _HEADERS = (
@@ -39,14 +39,14 @@ _NOT_LEADING = (
 
 
 class StatusPage:
-    """Answers `/` and `/cluster`. Any thread may call it.
+    """Handles `/` and `/cluster`. Thread-safe.
 
     Args:
-        fleet: the manager's health, now.
-        events: a cluster's last events, oldest first.
-        restore_options: how `bao-backup restore` finds this manager's clusters.
-        any_host: answer under any name. Otherwise only under names of loopback, because another site can
-            point its own name there, and so read the page through a visitor's browser.
+        fleet: returns the manager's current health.
+        events: returns a cluster's recent events, oldest first.
+        restore_options: the options with which `bao-backup restore` finds this manager's clusters.
+        any_host: accept any Host header. Otherwise only loopback names are accepted, so that another site
+            cannot read the page through a visitor's browser by DNS rebinding.
     """
 
     def __init__(
@@ -63,17 +63,18 @@ class StatusPage:
         self._any_host = any_host
 
     def __call__(self, request: Request) -> Answer:
-        """The answer to a request for one of the two paths."""
+        """Return the response to a request for `/` or `/cluster`."""
         if not (self._any_host or is_loopback(request.host)):
             return Answer(
                 HTTPStatus.FORBIDDEN, b"open the page as localhost, or allow other names with --page\n"
             )
         try:
             status, html = self._page(request.path, dict(parse_qsl(request.query)))
-        except Exception as error:  # noqa: BLE001 - the server would close the connection without a word
+        except Exception as error:  # noqa: BLE001 - the server would close the connection silently
             bug = f"cannot build the page: {type(error).__name__}; please report this bug"
             why = error.message if isinstance(error, BaoBackupError) else bug
-            status, html = HTTPStatus.INTERNAL_SERVER_ERROR, notice_page("Status unavailable", why)
+            status = HTTPStatus.INTERNAL_SERVER_ERROR
+            html = notice_page("Status unavailable", why)
         return Answer(status, html.encode(), "text/html; charset=utf-8", _HEADERS)
 
     def _page(self, path: str, asked: dict[str, str]) -> tuple[HTTPStatus, str]:
@@ -82,33 +83,39 @@ class StatusPage:
             html = notice_page("This manager is not the leader", _NOT_LEADING, fleet.findings)
             return HTTPStatus.SERVICE_UNAVAILABLE, html
         if path == "/":
-            state, page = asked.get("state", ""), asked.get("page", "")
-            number = int(page) if page.isdecimal() and len(page) < 9 else 1
-            wanted = Filter(asked.get("q", "")[:200], state if state in STATES else "", number)
-            return HTTPStatus.OK, fleet_page(fleet, wanted)
-        place = (asked.get("namespace", ""), asked.get("name", ""))
-        cluster, name = next((each for each in fleet.clusters if each[:2] == place), None), "/".join(place)
+            state = asked.get("state", "")
+            page = asked.get("page", "")
+            page_number = int(page) if page.isdecimal() and len(page) < 9 else 1
+            row_filter = Filter(asked.get("q", "")[:200], state if state in STATES else "", page_number)
+            return HTTPStatus.OK, fleet_page(fleet, row_filter)
+        namespace = asked.get("namespace", "")
+        name = asked.get("name", "")
+        matches = (
+            cluster for cluster in fleet.clusters if (cluster.namespace, cluster.name) == (namespace, name)
+        )
+        cluster = next(matches, None)
         if cluster is None:
             return HTTPStatus.NOT_FOUND, notice_page(
                 "No such cluster", "This manager has no cluster with that name."
             )
-        good = cluster.status.last_successful_backup
-        key = good.key if good else cluster.status.last_backup_name
+        last_backup = cluster.status.last_successful_backup
+        key = last_backup.key if last_backup else cluster.status.last_backup_name
         # The OpenBao operator's CRD of restores takes only a key.
-        which = ("--key", key) if key and "--kubernetes" in self._restore_options else ("--latest",)
-        command = shlex.join(("bao-backup", "restore", *self._restore_options, "--cluster", name, *which))
+        backup_options = ("--key", key) if key and "--kubernetes" in self._restore_options else ("--latest",)
+        options = (*self._restore_options, "--cluster", f"{namespace}/{name}", *backup_options)
+        command = shlex.join(("bao-backup", "restore", *options))
         return HTTPStatus.OK, cluster_page(fleet, cluster, self._events(cluster), command)
 
 
 def stored_events(database_file: Path, cluster: ClusterHealth) -> list[Event]:
-    """A cluster's last events in the embedded manager's state."""
+    """Read a cluster's recent events from the embedded manager's database."""
     with closing(Database(database_file, Access.READ)) as database:
         rows = Events(database).newest(cluster.uid, SHOWN_EVENTS)
     return [Event(datetime.fromisoformat(row.time), row.reason, row.message, row.warning) for row in rows]
 
 
 class RememberingLog(LineLog):
-    """A log that keeps each cluster's last events: a page must not ask the API server for them."""
+    """A log that keeps each cluster's recent events, so that the page need not query the API server."""
 
     def __init__(self, form: str, *, verbose: bool = False) -> None:
         super().__init__(form, verbose=verbose)
@@ -134,6 +141,6 @@ class RememberingLog(LineLog):
                 self._events.popitem(last=False)
 
     def events(self, cluster: ClusterHealth) -> Sequence[Event]:
-        """The cluster's last events since this process started."""
+        """Return the cluster's most recent events since this process started."""
         with self._lock:
             return self._events.get(f"{cluster.namespace}/{cluster.name}", ())

@@ -1,4 +1,4 @@
-"""The files with documents, read again when they have changed."""
+"""Polls the document files, and reloads them when they change."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 from bao_backup.adapters.documents import STANDARD_INPUT, Document, document_files, read_documents
 from bao_backup.core.errors.configuration import ConfigurationError, Problem
 
-#: Change time, size and inode of a file. The change time moves also when permissions change.
+#: A file's ctime, size and inode. The ctime also changes with the permissions.
 Signature = tuple[int, int, int]
 
 
@@ -23,7 +23,7 @@ class DocumentSet(NamedTuple):
 
     @property
     def warnings(self) -> list[str]:
-        """What YAML reads otherwise than the authors probably meant."""
+        """Warnings about values that YAML interprets differently than their authors probably meant."""
         return [
             text
             for document in self.documents
@@ -37,19 +37,20 @@ class DocumentSet(NamedTuple):
         return [document.content for document in self.documents]
 
     def locate(self, content: Mapping[str, Any], problems: Sequence[Problem]) -> list[Problem]:
-        """The problems of one of `contents`, each with its file and line."""
-        return next(each for each in self.documents if each.content is content).with_places(problems)
+        """Add the file and line to each problem of one of `contents`."""
+        return next(document for document in self.documents if document.content is content).with_places(
+            problems
+        )
 
 
 class WatchedFiles:
-    """Notices changed files, and reads them once they are the same at two polls in a row.
+    """Detects changed files, and reads them once they are unchanged for two consecutive polls.
 
-    A document that is half written could otherwise be taken for a whole one, for example without its
-    retention.
+    Otherwise a half-written document could be mistaken for a complete one, for example without its retention.
 
     Args:
         path: file or folder.
-        complain: called with each new complaint.
+        warn: called with each new error or warning.
 
     Raises ConfigurationError when there is no such file or folder.
     """
@@ -66,32 +67,37 @@ class WatchedFiles:
         self._warnings: list[str] = []
 
     def changes(self) -> DocumentSet | None:
-        """The documents, if any file has changed since the last `taken`; None otherwise."""
+        """Return the documents if the files changed since `mark_applied` and are stable, or else None."""
+        errors: list[str] = []
         try:
-            files, complaints = document_files(self.path), []
+            files = document_files(self.path)
         except ConfigurationError as error:
-            files, complaints = [], [error.message]
-        seen = {str(file): _signature(file) for file in files}
-        steady, self._last = seen == self._last, seen
+            files = []
+            errors.append(error.message)
+        signatures = {str(file): _signature(file) for file in files}
+        is_stable = signatures == self._last
+        self._last = signatures
         if self._taken is None:
-            return self._read(files, complaints, seen)
-        known = seen == self._taken.seen and (bool(files) or complaints == self._taken.complaints)
-        if known or not steady:
+            return self._read(files, errors, signatures)
+        is_unchanged = signatures == self._taken.seen and (bool(files) or errors == self._taken.complaints)
+        if is_unchanged or not is_stable:
             return None
-        changes = self._read(files, complaints, seen)
-        return changes if {str(file): _signature(file) for file in files} == seen else None
+        changes = self._read(files, errors, signatures)
+        signatures_after_read = {str(file): _signature(file) for file in files}
+        return changes if signatures_after_read == signatures else None
 
     def taken(self, changes: DocumentSet) -> None:
-        """Mark these documents as in force, and report new complaints and warnings."""
-        before = self._taken.complaints if self._taken else []
-        for complaint in changes.complaints:
-            if complaint not in before:
-                self._complain(complaint)
+        """Record that these documents are in effect, and report their new errors and warnings."""
+        previous_errors = self._taken.complaints if self._taken else []
+        for error in changes.complaints:
+            if error not in previous_errors:
+                self._complain(error)
         warnings = changes.warnings
         for warning in warnings:
             if warning not in self._warnings:
                 self._complain(warning)
-        self._taken, self._warnings = changes, warnings
+        self._taken = changes
+        self._warnings = warnings
 
     def _read(self, files: list[Path], complaints: list[str], seen: dict[str, Signature]) -> DocumentSet:
         documents: list[Document] = []
@@ -101,18 +107,20 @@ class WatchedFiles:
                 documents += read_documents(file)
             except ConfigurationError as error:
                 complaints.append(error.message)
-        # Like an unreadable file, such a document may be that of a cluster, which must stay in force.
-        complaints += [text for each in documents if each.has_mistyped_kind for text in _warnings_of(each)]
+        # Like an unreadable file, a mistyped kind may hide a cluster, which must stay in effect.
+        complaints += [
+            text for document in documents if document.has_mistyped_kind for text in _warnings_of(document)
+        ]
         return DocumentSet(documents, complaints, seen)
 
 
 def _warnings_of(document: Document) -> list[str]:
-    return [f"{each.path}: {each.expected}" for each in document.warnings()]
+    return [f"{problem.path}: {problem.expected}" for problem in document.warnings()]
 
 
 def _signature(file: Path) -> Signature:
     try:
-        found = file.stat()
+        stat = file.stat()
     except OSError:
         return (0, 0, 0)
-    return (found.st_ctime_ns, found.st_size, found.st_ino)
+    return (stat.st_ctime_ns, stat.st_size, stat.st_ino)

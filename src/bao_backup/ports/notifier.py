@@ -1,4 +1,4 @@
-"""The ports of notifications: a receiver, and the place that remembers what was sent."""
+"""The ports for notifications: a receiver, and the store that records what was sent."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ class Notifier(Protocol):
         It makes one attempt, within a time limit, and follows no redirect. No text of the message becomes a
         mention, markup or a header.
 
-        Raises NotificationError. Neither the error, nor its cause, nor any log has a part of the URL.
+        Raises NotificationError. Neither the error, nor its cause, nor any log contains part of the URL.
         """
         ...
 
@@ -31,21 +31,23 @@ Notifiers = Mapping[str, Notifier | BaoBackupError]
 
 
 def without_pings(notifiers: Notifiers) -> Notifiers:
-    """The receivers that take messages, or will once they can be used."""
-    return {
-        name: each
-        for name, each in notifiers.items()
-        if not (is_ping_name(name) if isinstance(each, BaoBackupError) else each.role.watches)
-    }
+    """Return the receivers that take messages, including those that are currently unusable."""
+    return {name: notifier for name, notifier in notifiers.items() if not _is_ping(name, notifier)}
+
+
+def _is_ping(name: str, notifier: Notifier | BaoBackupError) -> bool:
+    if isinstance(notifier, BaoBackupError):
+        return is_ping_name(name)
+    return bool(notifier.role.watches)
 
 
 class LedgerStore(Protocol):
     """Keeps the ledger across restarts. Both methods raise BaoBackupError."""
 
     def load(self) -> bytes:
-        """What was last saved. Empty if nothing was."""
+        """Return the saved content, or b"" if there is none."""
         ...
 
     def save(self, content: bytes) -> None:
-        """Replace the content, as a whole or not at all."""
+        """Replace the content atomically."""
         ...

@@ -1,4 +1,4 @@
-"""The receivers that are built in: a signed JSON webhook, and the pings of Healthchecks and Uptime Kuma."""
+"""The built-in receivers: a signed JSON webhook, and the pings of Healthchecks and Uptime Kuma."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _SHORTEST_KEY = 16
 #: What Healthchecks expects after the check's URL. A test only logs: it must not hide a missing ping.
 _ENDINGS = {Kind.START: "/start", Kind.SUCCESS: "", Kind.FAILURE: "/fail", Kind.TEST: "/log"}
 _ENDING = re.compile(rf"(/(?:{CHECK_ID}))/(?:start|fail|log|\d+)/*$", re.IGNORECASE)
-#: Healthchecks ignores a ping with the status 200 and one of these bodies.
+#: Healthchecks responds to a ping that it ignores with status 200 and one of these bodies.
 _IGNORED = {
     b"OK (not found)": "the check was not found: it was deleted, or the URL is mistyped",
     b"OK (rate limited)": "the ping was ignored because the check is rate limited",
@@ -38,32 +38,39 @@ class Webhook:
         self._key = _key_of(receiver.name, "" if fragment == "json" else fragment)
 
     def send(self, message: Message) -> None:
-        body, now = message.to_json(), str(int(time.time()))
-        headers = {"Content-Type": "application/json", "webhook-id": message.id, "webhook-timestamp": now}
+        body = message.to_json()
+        timestamp = str(int(time.time()))
+        headers = {
+            "Content-Type": "application/json",
+            "webhook-id": message.id,
+            "webhook-timestamp": timestamp,
+        }
         if self._key:
-            signature = hmac.digest(self._key, f"{message.id}.{now}.".encode() + body, "sha256")
+            signature = hmac.digest(self._key, f"{message.id}.{timestamp}.".encode() + body, "sha256")
             headers["webhook-signature"] = f"v1,{b64encode(signature).decode()}"
         self._endpoint.ask("POST", self._endpoint.parts, "", headers, body)
 
 
 class Ping:
-    """Reports start, success and failure as Healthchecks takes them. Raises ConfigurationError."""
+    """Reports start, success and failure in the Healthchecks protocol. Raises ConfigurationError."""
 
     def __init__(self, receiver: Receiver, seconds: float) -> None:
-        self._name, self._endpoint = receiver.name, _Endpoint(receiver, seconds)
+        self._name = receiver.name
+        self._endpoint = _Endpoint(receiver, seconds)
         self._check = self._endpoint.parts._replace(path=_ENDING.sub(r"\1", self._endpoint.parts.path))
 
     def send(self, message: Message) -> None:
-        ending, headers = _ENDINGS.get(message.kind, "/log"), {"Content-Type": "text/plain; charset=utf-8"}
-        answer = self._endpoint.ask(
-            "POST", self._check, ending, headers, message.text.encode(), _LARGEST_ANSWER
+        suffix = _ENDINGS.get(message.kind, "/log")
+        headers = {"Content-Type": "text/plain; charset=utf-8"}
+        response_body = self._endpoint.ask(
+            "POST", self._check, suffix, headers, message.text.encode(), _LARGEST_ANSWER
         )
-        if why := _IGNORED.get(answer.strip()):
+        if why := _IGNORED.get(response_body.strip()):
             raise NotificationError(f"notify {self._name}", why)
 
 
 class KumaPush:
-    """Reports success and failure to a push monitor, which knows nothing else. Raises ConfigurationError."""
+    """Reports success and failure, the only states of a push monitor. Raises ConfigurationError."""
 
     def __init__(self, receiver: Receiver, seconds: float) -> None:
         self._endpoint = _Endpoint(receiver, seconds)
@@ -71,14 +78,19 @@ class KumaPush:
     def send(self, message: Message) -> None:
         if message.kind not in {Kind.SUCCESS, Kind.FAILURE}:
             return
-        parts, up = self._endpoint.parts, message.kind is Kind.SUCCESS
-        lead = message.text.partition("\n")[0]
-        state = {"status": "up" if up else "down", "msg": "OK" if up and not message.notices else lead}
+        parts = self._endpoint.parts
+        is_up = message.kind is Kind.SUCCESS
+        first_line = message.text.partition("\n")[0]
+        state = {
+            "status": "up" if is_up else "down",
+            "msg": "OK" if is_up and not message.notices else first_line,
+        }
         query = urlencode(dict(parse_qsl(parts.query)) | state)
         self._endpoint.ask("GET", parts._replace(query=query), "", {}, None)  # older releases take no POST
 
 
 def _key_of(name: str, fragment: str) -> bytes:
+    """Decode the `whsec_` key in a URL's fragment, or return b"" for none. Raises ConfigurationError."""
     try:
         key = b64decode(unquote(fragment).removeprefix(_KEY_PREFIX), validate=True)
     except ValueError:
@@ -93,7 +105,8 @@ def _key_of(name: str, fragment: str) -> bytes:
 
 class _Endpoint:
     def __init__(self, receiver: Receiver, seconds: float) -> None:
-        self._name, self._seconds = receiver.name, seconds
+        self._name = receiver.name
+        self._seconds = seconds
         self.parts = _split(receiver)
 
     def ask(
@@ -105,27 +118,31 @@ class _Endpoint:
         body: bytes | None,
         limit: int = 0,
     ) -> bytes:
-        """Return the answer's body, which is not read if `limit` is 0. Raises NotificationError."""
-        login, _, host = parts.netloc.rpartition("@")
+        """Send a request, and return the response body, which is not read if `limit` is 0.
+
+        Credentials in the URL are sent as basic authentication. Raises NotificationError.
+        """
+        userinfo, _, host = parts.netloc.rpartition("@")
         path = parts.path.rstrip("/") + ending if ending else parts.path
         url = quote(parts._replace(netloc=host, path=path, fragment="").geturl(), safe="%/:?=&~+!$,;'@()*[]")
-        if login:
-            headers = {**headers, "Authorization": f"Basic {b64encode(unquote(login).encode()).decode()}"}
+        if userinfo:
+            headers = {**headers, "Authorization": f"Basic {b64encode(unquote(userinfo).encode()).decode()}"}
         try:
-            answer = Client().request(method, url, headers, body, timeout=self._seconds, limit=limit)
+            response = Client().request(method, url, headers, body, timeout=self._seconds, limit=limit)
         except NoAnswerError as error:
             untrusted = isinstance(error.cause, ssl.SSLCertVerificationError)
             why = f"{error} (set SSL_CERT_FILE to trust another CA)" if untrusted else str(error)
         except ConfigurationError as error:
             why = f"cannot {error}"
         else:
-            if 200 <= answer.status < 300:
-                return answer.body
-            why = f"the receiver returned {answer.status}"
+            if 200 <= response.status < 300:
+                return response.body
+            why = f"the receiver returned {response.status}"
         raise NotificationError(f"notify {self._name}", why)
 
 
 def _split(receiver: Receiver) -> SplitResult:
+    """Split and validate a receiver's HTTP URL. Raises ConfigurationError."""
     try:
         parts = urlsplit(receiver.url)
         valid = parts.scheme in {"http", "https"} and parts.hostname and parts.port != 0

@@ -1,4 +1,4 @@
-"""For paging services: each finding is an incident of its own, which its end closes."""
+"""Incidents for paging services: each finding opens its own, which closes when the finding ends."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from bao_backup.core.errors.configuration import NotificationError
 from bao_backup.core.notify.message import Kind, Message, Notice
 
-#: After so many failed events the service is down. One that it refuses does not hold back the others.
+#: After this many failed events, the service counts as down. One rejected event does not block the others.
 _MOST_FAILURES = 3
 
 
@@ -19,12 +19,16 @@ class Incidents:
     """Sends one event for each finding of a message, with `send(message, key)`."""
 
     def __init__(self, name: str, send: Callable[[Message, str], None]) -> None:
-        self._name, self._send = name, send
-        #: What arrived of a message that failed in part, so that its repeat gets further.
+        self._name = name
+        self._send = send
+        #: The notices already delivered from a partly failed message, which its retry skips.
         self._arrived: dict[str, Notice] = {}
 
     def send(self, message: Message) -> None:
-        """Raises the first NotificationError. A trial opens an incident, and closes it."""
+        """Send an event for each notice. A test message opens an incident and closes it again.
+
+        Raises the first NotificationError.
+        """
         if message.kind is not Kind.FINDINGS:
             key = self._key(message.id)
             self._send(message, key)
@@ -46,5 +50,8 @@ class Incidents:
         self._arrived.clear()
 
     def _key(self, *parts: str) -> str:
-        """The same in every process and release. The receiver's name tells installations apart."""
+        """Return an incident key that is stable across processes and releases.
+
+        It includes the receiver's name, which distinguishes installations.
+        """
         return f"bao-backup-{sha256(msgspec.json.encode([self._name, *parts])).hexdigest()[:32]}"

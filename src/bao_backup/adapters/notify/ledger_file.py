@@ -11,7 +11,7 @@ from bao_backup.ownership import open_file, why_of
 
 
 class LedgerFile:
-    """A `LedgerStore`. The folder is created with the first content."""
+    """A `LedgerStore` in a file. Its folder is created on the first save."""
 
     def __init__(self, file: Path) -> None:
         self._file = file

@@ -1,4 +1,4 @@
-"""Reads the receivers from options, a file or a Secret's folder, and opens each."""
+"""Reads the receivers from options, a file or a Secret's folder, and creates their notifiers."""
 
 from __future__ import annotations
 
@@ -38,17 +38,17 @@ from bao_backup.user_input import LIST, read_text, unreadable
 
 #: How long one attempt may take, in seconds.
 TIMEOUT = 10.0
-#: Stands for the receivers of a file that cannot be read. No receiver can have this name.
+#: The name under which an unreadable receivers file is reported. No receiver can have it.
 FILE = "(file)"
 _MOST_HANGING = 4
 _URL = re.compile(r"[A-Za-z][A-Za-z0-9+.-]*://\S+")
 _HTTP = re.compile(r"https?://", re.IGNORECASE)
-#: Webhooks as chat services hand them out. They take only their own JSON, so they need apprise.
+#: The native webhook URLs of chat services. They accept only their own JSON, so they need apprise.
 _CHAT = re.compile(
     r"https://(hooks\.slack\.com/|discord(app)?\.com/api/|chat\.googleapis\.com/"
     r"|[^/?#]+\.(logic\.azure|powerplatform)\.com(:443)?/[^#]*workflows/[^#]*$)"
 )
-#: Webhooks without asking apprise: a signed one, `#json`, a host without a domain, and ntfy's own options.
+#: URLs that bypass apprise: a signed webhook, `#json`, a host without a domain, and ntfy's own options.
 _OURS = re.compile(
     r"[^#]*#|https?://(?![^/?]*\.[a-z])|https?://ntfy\.sh/.*[?&](auth|tpl|template)=", re.IGNORECASE
 )
@@ -58,47 +58,49 @@ _KUMA = "Uptime Kuma ping"
 def open_notifier(
     receiver: Receiver, seconds: float = TIMEOUT, command: str = "backup", page: str = ""
 ) -> Notifier:
-    """The notifier for this URL. Sends nothing. Raises ConfigurationError.
+    """Create the notifier for a receiver's URL. Sends nothing. Raises ConfigurationError.
 
     `command` and `page` are as for `Receivers`.
     """
     doing = f"read the receiver {receiver.name}"
     if not (_URL.fullmatch(receiver.url) and receiver.url.isprintable()):
-        why, hint = (
-            "expected one URL without spaces, such as https://HOST/PATH",
-            "give URL or NAME=URL, with the URL's scheme; to read receivers from a file, use --notify-file",
-        )
+        why = "expected one URL without spaces, such as https://HOST/PATH"
+        hint = "give URL or NAME=URL, with the URL's scheme; to read receivers from a file, use --notify-file"
         raise ConfigurationError(doing, why, hint=hint)
-    url, wanted, summary = receiver.url.partition("#summary=")
-    if wanted and summary not in PERIODS:
+    url, separator, summary = receiver.url.partition("#summary=")
+    if separator and summary not in PERIODS:
         raise ConfigurationError(
             doing, "expected #summary=daily or #summary=weekly at the end of the URL", hint="correct the URL"
         )
     receiver = Receiver(receiver.name, url)
-    limited = _Limited(receiver.name, seconds).call
+    call_with_timeout = _Limited(receiver.name, seconds).call
     service = _service_of(receiver, seconds)
     watches = "" if service else watched_command(receiver, command)
     send: Callable[[Message], None]
     if service and service.has_keys:
-        kind, send = service.kind, Incidents(receiver.name, partial(limited, service.send)).send
+        kind = service.kind
+        send = Incidents(receiver.name, partial(call_with_timeout, service.send)).send
     elif service:
-        kind, send = service.kind, partial(limited, service.send)
+        kind = service.kind
+        send = partial(call_with_timeout, service.send)
+    elif KUMA.match(url):
+        kind = _KUMA
+        send = partial(call_with_timeout, KumaPush(receiver, seconds).send)
+    elif watches:
+        kind = "ping"
+        send = partial(call_with_timeout, Ping(receiver, seconds).send)
     else:
-        kind, sender = (
-            (_KUMA, KumaPush) if KUMA.match(url) else ("ping", Ping) if watches else ("webhook", Webhook)
-        )
-        send = partial(limited, sender(receiver, seconds).send)
+        kind = "webhook"
+        send = partial(call_with_timeout, Webhook(receiver, seconds).send)
     if summary and (watches or (service and service.has_keys)):
-        why, hint = (
-            "ping and paging services do not support summaries",
-            "request the summary on a chat, mail or webhook receiver",
-        )
+        why = "ping and paging services do not support summaries"
+        hint = "request the summary on a chat, mail or webhook receiver"
         raise ConfigurationError(doing, why, hint=hint)
     return _Opened(Role(kind, watches, summary), send, page)
 
 
 def _service_of(receiver: Receiver, seconds: float) -> AppriseService | None:
-    """The service that apprise knows by this URL. None for a webhook and a ping."""
+    """Return the apprise service for the receiver's URL, or None for a built-in webhook or ping."""
     url = receiver.url
     if is_ping_name(receiver.name) or is_ping_url(url):
         return None
@@ -110,7 +112,7 @@ def _service_of(receiver: Receiver, seconds: float) -> AppriseService | None:
 
 
 def send_test(notifier: Notifier) -> str:
-    """Send a trial message. Returns why none can be sent, or nothing. Raises NotificationError."""
+    """Send a test message. Returns "" if sent, or else why it was skipped. Raises NotificationError."""
     if notifier.role.kind == _KUMA:
         return "no test message was sent: any push would change the monitor's state"
     source = f"bao-backup on {socket.gethostname()}"
@@ -125,7 +127,7 @@ class Receivers:
         lines: `NAME=URL` or `URL` each.
         path: a file with such lines, or a folder with a file NAME for each URL.
         optional: whether `path` may be missing, as long as it has had no receiver.
-        command: what a ping among `lines` waits for, unless its name says.
+        command: the command that a ping in `lines` monitors, unless its name specifies one.
         page: the address of the status page, which messages link to.
     """
 
@@ -139,28 +141,35 @@ class Receivers:
         page: str = "",
     ) -> None:
         self._page = page
-        self._lines, self._path, self._optional = tuple(lines), path, optional
+        self._lines = tuple(lines)
+        self._path = path
+        self._optional = optional
         self._commands = dict.fromkeys(parse_receivers(lines), command)
         self._of_path: list[str] = []
         self._disk = OneAtATime()
         self._opened: dict[Receiver, Notifier | BaoBackupError] = {}
 
     def read(self) -> dict[str, Notifier | BaoBackupError]:
-        """Each receiver as it is now, or what is wrong with it. An unreadable file keeps its receivers."""
+        """Reload the receivers, and return each one's notifier or configuration error by name.
+
+        If the file cannot be read, its previous receivers are kept.
+        """
         problems: dict[str, Notifier | BaoBackupError] = {}
         try:
             self._of_path = self._read_path()
         except ConfigurationError as error:
             problems[FILE] = error
         receivers = dict.fromkeys(parse_receivers((*self._lines, *self._of_path)))
-        self._opened = {each: self._opened.get(each) or self._open(each) for each in receivers}
-        for name, count in Counter(each.name for each in receivers).items():
+        self._opened = {
+            receiver: self._opened.get(receiver) or self._open(receiver) for receiver in receivers
+        }
+        for name, count in Counter(receiver.name for receiver in receivers).items():
             if count > 1:
                 why = f"{count} receivers have this name"
                 problems[name] = ConfigurationError(
                     f"read the receiver {name}", why, hint="give each receiver a unique name"
                 )
-        return {each.name: opened for each, opened in self._opened.items()} | problems
+        return {receiver.name: notifier for receiver, notifier in self._opened.items()} | problems
 
     def _open(self, receiver: Receiver) -> Notifier | BaoBackupError:
         try:
@@ -169,10 +178,13 @@ class Receivers:
             return error
 
     def _read_path(self) -> list[str]:
-        # Receivers that vanish may have been on a disk that failed, and must hear of that.
-        path, optional = self._path, self._optional and not parse_receivers(self._of_path)
-        doing, hint = f"read the receivers in {path}", "check --notify-file, or the Secret"
-        text_of = partial(read_text, doing=doing, limit=LIST, hint=hint)
+        """Return the receiver lines in the file or folder. Raises ConfigurationError."""
+        path = self._path
+        # Receivers that vanish may have been on a failed disk, and must be notified of that.
+        optional = self._optional and not parse_receivers(self._of_path)
+        doing = f"read the receivers in {path}"
+        hint = "check --notify-file, or the Secret"
+        read_file = partial(read_text, doing=doing, limit=LIST, hint=hint)
         if path is None:
             return []
 
@@ -180,14 +192,14 @@ class Receivers:
             if optional and not path.exists():
                 return []
             if not path.is_dir():
-                return text_of(path).splitlines()
-            files = sorted(each for each in path.iterdir() if not each.name.startswith("."))
-            return [f"{each.name}={' '.join(text_of(each).split())}" for each in files]
+                return read_file(path).splitlines()
+            files = sorted(file for file in path.iterdir() if not file.name.startswith("."))
+            return [f"{file.name}={' '.join(read_file(file).split())}" for file in files]
 
         try:
             lines = self._disk.within(FILE_SECONDS, read)
         except OSError as error:
-            if isinstance(error, TimeoutError):  # whether the name exists cannot be asked either
+            if isinstance(error, TimeoutError):  # checking whether the path exists would hang too
                 raise ConfigurationError(doing, str(error.strerror), hint=hint) from None
             raise unreadable(path, doing, error, hint=hint) from None
         if optional or parse_receivers(lines):
@@ -206,13 +218,15 @@ class _Opened:
 
 
 class _Limited:
-    """Gives up an attempt after its time. A socket's timeout does not: it begins again with each byte."""
+    """Limits the total time of an attempt. A socket timeout cannot, because each byte resets it."""
 
     def __init__(self, name: str, seconds: float) -> None:
-        self._doing, self._seconds = f"notify {name}", seconds
+        self._doing = f"notify {name}"
+        self._seconds = seconds
         self._attempts = threading.Semaphore(_MOST_HANGING)
 
     def call(self, send: Callable[..., None], *arguments: object) -> None:
+        """Run `send` in a thread. Raises NotificationError if it fails or times out."""
         outcome: list[str | NotificationError | None] = []
 
         def attempt() -> None:
@@ -230,6 +244,8 @@ class _Limited:
             thread = threading.Thread(target=attempt, name="notify", daemon=True)
             thread.start()
             thread.join(self._seconds)
-        ended = outcome[0] if outcome else "the request timed out"
-        if ended is not None:
-            raise NotificationError(self._doing, ended) if isinstance(ended, str) else ended
+        failure = outcome[0] if outcome else "the request timed out"
+        if isinstance(failure, str):
+            raise NotificationError(self._doing, failure)
+        if failure is not None:
+            raise failure

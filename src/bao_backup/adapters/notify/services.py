@@ -20,14 +20,14 @@ from bao_backup.core.notify.message import Kind, Message, as_markdown, as_text
 from bao_backup.core.notify.receivers import Receiver
 from bao_backup.net.client import HttpAnswer, NoAnswerError
 
-#: Their records repeat URLs, passwords and the answers of servers.
+#: The log records of these libraries contain URLs, passwords and server responses.
 _LIBRARIES = ("apprise", "urllib3", "requests", "requests_oauthlib", "oauthlib")
 _TYPES = {Severity.CRITICAL: "failure", Severity.WARNING: "warning", None: "info"}
-#: They render Markdown, but apprise passes text on to them as it is.
+#: These services render Markdown, but apprise does not escape text for them.
 _MARKDOWN = {"Discord", "Fluxer", "Guilded", "Mattermost", "Revolt", "Ryver", "Stoat", "Zulip"}
-#: In bytes. ntfy turns a longer message into an attachment, and nobody reads more at night.
+#: ntfy turns a longer message into an attachment, and an alert should be short anyway.
 _LONGEST = 4000
-#: The names that apprise has for the key of an incident.
+#: The attributes in which apprise plugins keep an incident's key.
 _KEY_FIELDS = ("dedup", "alias", "external_id", "thirdparty", "entity_id")
 _FAILURES = (
     (smtplib.SMTPAuthenticationError, "the mail server rejected the username or password ({})"),
@@ -45,42 +45,47 @@ _troubles: ContextVar[list[str] | None] = ContextVar("troubles", default=None)
 
 
 class AppriseService:
-    """One URL of apprise. Raises ConfigurationError, and ExtraMissingError without the extra `notify`.
+    """An apprise service. Raises ConfigurationError, and ExtraMissingError without the extra `notify`.
 
     Attributes:
         kind: the service's name.
-        has_keys: whether it keeps incidents by keys, which the URL leaves to us.
+        uses_incident_keys: whether it identifies incidents by key, and the URL sets no fixed key.
     """
 
     def __init__(self, receiver: Receiver, seconds: float) -> None:
-        self._name, self._seconds = receiver.name, seconds
-        self._service = service = _instantiate(receiver)
+        self._name = receiver.name
+        self._seconds = seconds
+        service = _instantiate(receiver)
+        self._service = service
         self._options = parse_qs(receiver.url.partition("?")[2].lower())
         self.kind = type(service).__name__.removeprefix("Notify")
-        fields = (each for each in _KEY_FIELDS if hasattr(service, each) and hasattr(service, "action"))
+        fields = (field for field in _KEY_FIELDS if hasattr(service, field) and hasattr(service, "action"))
         self._key_field = next(fields, "")
-        # Splunk On-Call's plugin makes up one key for all messages.
+        # Splunk On-Call's plugin generates one default key for all messages.
         unset = (None, "", f"bao-backup/{getattr(service, 'routing_key', '')}")
         self.has_keys = bool(self._key_field) and getattr(service, self._key_field) in unset
         if self._key_field and "action" not in self._options:
-            service.action = "map"  # else the end of a finding opens an incident, too
+            service.action = "map"  # otherwise a resolved finding also opens an incident
         if self.has_keys:
-            service.request_rate_per_sec = 0  # its pause of a second would come between any two findings
+            service.request_rate_per_sec = 0  # the default would add a second between findings
 
     def send(self, message: Message, key: str = "") -> None:
-        """Send the message. With `key`, it opens or updates that incident, or closes it if none is open."""
+        """Send the message. With `key`, open or update that incident, or close it if no finding is open."""
         from bao_backup.net.libraries import guarded  # noqa: PLC0415 - it needs the extra
 
         service = self._service
         if key:
             service = copy(service)  # an attempt that hangs keeps its own key
             setattr(service, self._key_field, key)
-        # A paging service closes its incident at a success, so only the last finding's end is one.
+        # "success" closes a paging service's incident, so it is only sent once no finding is open.
         all_clear = message.kind is Kind.FINDINGS and not message.open
-        kind = "success" if all_clear else _TYPES[message.severity or (Severity.WARNING if key else None)]
+        severity = message.severity
+        if severity is None and key:
+            severity = Severity.WARNING
+        notify_type = "success" if all_clear else _TYPES[severity]
         title, text = self._render(message)
-        troubles: list[str] = []
-        reset = _troubles.set(troubles)
+        errors: list[str] = []
+        context_token = _troubles.set(errors)
         with guarded(self._seconds) as outcomes:
             try:
                 if all_clear and self._key_field == "alias" and service.alias and service.action == "map":
@@ -89,50 +94,55 @@ class AppriseService:
                     sent = service.notify(
                         body=text,
                         title=title,
-                        notify_type=kind,
+                        notify_type=notify_type,
                         body_format=service.resolve_format("text"),
                         body_passthrough=False,
                     )
             except Exception as error:  # noqa: BLE001 - its text may repeat the URL
                 sent = False
-                troubles.append(_why(error) or f"apprise failed with {type(error).__name__}")
+                errors.append(_why(error) or f"apprise failed with {type(error).__name__}")
             finally:
-                _troubles.reset(reset)
+                _troubles.reset(context_token)
         if not sent:
-            refusals = (each for each in outcomes if not isinstance(each, HttpAnswer) or each.status >= 300)
-            troubles[:0] = (
-                f"the receiver returned {each.status}" if isinstance(each, HttpAnswer) else str(each)
-                for each in refusals
-            )
+            request_errors = []
+            for outcome in outcomes:
+                if not isinstance(outcome, HttpAnswer):
+                    request_errors.append(str(outcome))
+                elif outcome.status >= 300:
+                    request_errors.append(f"the receiver returned {outcome.status}")
+            reasons = request_errors + errors
             hint = "check the receiver's URL; `apprise -vv -b test URL` shows details, but may print the URL"
-            why = troubles[0] if troubles else "the receiver rejected the message"
+            why = reasons[0] if reasons else "the receiver rejected the message"
             raise NotificationError(f"notify {self._name}", why, hint=hint)
 
     def _render(self, message: Message) -> tuple[str, str]:
-        """Title and text in the service's format, and within its limits."""
+        """Return the title and text in the service's format, and within its length limits."""
         from apprise.conversion import convert_between  # noqa: PLC0415 - an extra
 
         service = self._service
-        form = service.resolve_format("text")
-        escape = as_markdown if self.kind in _MARKDOWN and form == "text" else as_text
-        shares_room = service.title_maxlen <= 0 or service.overflow_amalgamate_title
+        body_format = service.resolve_format("text")
+        escape = as_markdown if self.kind in _MARKDOWN and body_format == "text" else as_text
+        title_shares_limit = service.title_maxlen <= 0 or service.overflow_amalgamate_title
 
-        def converted(text: str) -> str:
-            return str(convert_between("text", form, text))  # type: ignore[no-untyped-call]
+        def convert(text: str) -> str:
+            return str(convert_between("text", body_format, text))  # type: ignore[no-untyped-call]
 
         def fits(title: str, text: str) -> bool:
-            whole = converted(f"<b>{title}</b>\r\n{text}" if shares_room else text)
+            body = convert(f"<b>{title}</b>\r\n{text}" if title_shares_limit else text)
             return bool(
-                len(service.dialect_convert(whole, form).encode()) <= min(service.body_maxlen, _LONGEST)
+                len(service.dialect_convert(body, body_format).encode()) <= min(service.body_maxlen, _LONGEST)
             )
 
         title, text = message.render(escape) if "overflow" in self._options else message.render(escape, fits)
-        if service.title_maxlen <= 0:  # it becomes a part of the text
-            return converted(title), converted(text)
-        return (as_markdown(title) if form == "markdown" else title)[: service.title_maxlen], converted(text)
+        if service.title_maxlen <= 0:  # the title becomes part of the text
+            return convert(title), convert(text)
+        if body_format == "markdown":
+            title = as_markdown(title)
+        return title[: service.title_maxlen], convert(text)
 
 
 def _instantiate(receiver: Receiver) -> Any:
+    """Create the apprise plugin for a receiver, after silencing the loggers that could leak its URL."""
     doing = f"read the receiver {receiver.name}"
     try:
         import apprise  # noqa: PLC0415 - an extra
@@ -141,7 +151,8 @@ def _instantiate(receiver: Receiver) -> Any:
         raise ExtraMissingError(doing, f"{error.name} is not installed", hint=hint) from error
     for name in _LIBRARIES:
         logger = logging.getLogger(name)
-        logger.handlers, logger.propagate = [_Troubles()], False
+        logger.handlers = [_Troubles()]
+        logger.propagate = False
     logging.getLogger("apprise").setLevel(logging.DEBUG)
     warnings.filterwarnings("ignore", module="apprise|urllib3")
     asset = apprise.AppriseAsset(
@@ -178,26 +189,30 @@ def _close_by_alias(service: Any, note: str) -> bool:
 
 
 class _Troubles(logging.Handler):
-    """Keeps why a mail failed, and no text of a record. A plugin logs while it handles the exception."""
+    """Captures why sending failed, and discards the text of every log record.
+
+    A plugin logs while it handles the exception, so the exception is available here.
+    """
 
     def emit(self, record: logging.LogRecord) -> None:
-        troubles = _troubles.get()
-        if troubles is not None and record.name.startswith("apprise") and (why := _why(sys.exception())):
-            troubles.append(why)
+        errors = _troubles.get()
+        if errors is not None and record.name.startswith("apprise") and (why := _why(sys.exception())):
+            errors.append(why)
 
 
 def _why(error: BaseException | None) -> str:
-    """The first cause of the system or the mail server, in our words. Empty for any other."""
+    """Describe the deepest SMTP, TLS or OS error in an exception chain. Returns "" if there is none."""
     for cause in reversed(list(_chain(error))):
-        if why := next((why for kind, why in _FAILURES if isinstance(cause, kind)), ""):
-            return why.format(getattr(cause, "smtp_code", ""))
+        for error_type, template in _FAILURES:
+            if isinstance(cause, error_type):
+                return template.format(getattr(cause, "smtp_code", ""))
         if isinstance(cause, TimeoutError) or (isinstance(cause, OSError) and cause.strerror):
             return str(NoAnswerError(cause, None, sent=False))
     return ""
 
 
 def _chain(error: BaseException | None) -> Iterator[BaseException]:
-    for _ in range(10):  # a chain may be a circle
+    for _ in range(10):  # the chain may contain a cycle
         if error is None:
             return
         yield error

@@ -1,4 +1,4 @@
-"""Notifications: who is told, what is due, and the words of a message.
+"""Notifications: which receivers to notify, when, and with what message.
 
-Nothing is sent here, and no finding is made up: `core.health` has the rules. Start with `ledger.py`.
+Nothing is sent here, and `core.health` defines the findings. Start with `ledger`.
 """

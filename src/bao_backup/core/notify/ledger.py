@@ -1,11 +1,10 @@
-"""What each receiver is owed, from the current findings and from what it was told.
+"""The notification ledger: what each receiver has been sent, and what is still pending.
 
-The ledger is saved before a message is sent, and again after it was accepted. So a crash repeats a message at
-worst. A finding that ends before anybody heard of it stays in the ledger until its end is told.
+The ledger is saved before a message is sent, and again after it is accepted. So at worst a crash repeats a
+message. A finding that ends before it was sent stays in the ledger until its end has been sent.
 
-When a receiver gets its next message: a flood of one kind of finding is gathered into summaries.
-
-Findings that reach nobody. Only the dead man's ping is left to tell of them.
+This module also throttles messages, so that a flood of one kind of finding is batched, and tracks receiver
+outages. Findings that reach no receiver are reported through the dead man's ping.
 """
 
 from __future__ import annotations
@@ -31,21 +30,22 @@ from bao_backup.core.text import count_in_words
 from bao_backup.core.values import Moment, Value
 
 REMIND_EVERY = {Severity.CRITICAL: timedelta(hours=4), Severity.WARNING: timedelta(hours=24)}
-#: What receivers are told of a finding that is gone.
+#: The state to send for a finding that is gone. None: it stays open.
 ENDINGS = {Absence.REPAIRED: State.RESOLVED, Absence.UNWATCHED: State.REMOVED, Absence.UNKNOWN: None}
-#: So many causes of one finding are remembered. It is more than a finding has at once.
+#: The number of causes kept per finding. It is more than a finding can have at one time.
 _MOST_CAUSES = 40
-#: The causes of these findings are made from the text of messages.
+#: The causes of these findings are derived from message texts.
 _WORDED = frozenset({"RunWarning", "DocumentsUnreadable"})
 #: Increase this in a release that rewords warnings or errors, so that an upgrade repeats no notification.
 WORDING = 1
 
-#: After so many notices of one kind within `WINDOW`, the next ones wait for so many seconds.
+#: (count, delay): after `count` notices of one kind within the window, the next ones wait `delay` seconds.
 PAUSES = ((50, 600.0), (5, 60.0))
 WINDOW = 3600.0
-FIRST_RETRY, LONGEST_RETRY = 2.0, 300.0
+FIRST_RETRY = 2.0
+LONGEST_RETRY = 300.0
 
-#: The ping fails when a finding has been undeliverable for so long. A receiver's restart is shorter.
+#: The ping fails once a finding has been undeliverable for this long, which allows for a receiver's restart.
 UNDELIVERABLE_AFTER = timedelta(minutes=15)
 
 
@@ -65,19 +65,19 @@ class Open(NamedTuple):
 
 
 class Entry(Value, frozen=True, kw_only=True):
-    """What one receiver knows of one finding."""
+    """The delivery state of one finding for one receiver."""
 
     severity: Severity
     since: Moment
-    #: When it last accepted a message about the finding. None: it is owed one.
+    #: When the receiver last accepted a message about the finding. None: one is pending.
     told: Moment | None = None
-    #: How the finding ended. The receiver is owed that.
+    #: How the finding ended. If set, a message about that is pending.
     ended: State | None = None
-    #: Checksums of the causes that it was told. None: an earlier release told it, and kept none.
+    #: Checksums of the causes that were sent. None: an earlier release sent the finding, and kept none.
     causes: tuple[int, ...] | None = None
-    #: The `WORDING` of those causes, for the findings that depend on it.
+    #: The `WORDING_VERSION` of those causes, for the findings that depend on it.
     wording: int = 0
-    #: While the wording is outdated: the time of the finding when that was noticed.
+    #: While the wording is outdated: the finding's `since` at the time when that was detected.
     outdated_at: Moment | None = None
 
 
@@ -85,12 +85,12 @@ class Entry(Value, frozen=True, kw_only=True):
 Ledger = dict[str, dict[Key, Entry]]
 #: Receiver -> the beginning of the period in which it got its last summary.
 Summaries = dict[str, Moment]
-#: Receiver -> since when it has refused all that it is owed.
+#: Receiver -> since when all deliveries to it have failed.
 Outages = dict[str, Moment]
 
 
 class JobNotes(Value, frozen=True, kw_only=True):
-    """What a job from cron remembers of its targets."""
+    """The state that a cron job saves about its targets."""
 
     #: A short checksum of the options that name its receivers.
     receivers: int | None = None
@@ -102,7 +102,7 @@ class JobNotes(Value, frozen=True, kw_only=True):
 
 
 class Notes(Value, frozen=True, kw_only=True):
-    """What is stored with the ledger."""
+    """The state that is saved together with the ledger."""
 
     clusters: Roster = msgspec.field(default_factory=dict)
     summaries: Summaries = msgspec.field(default_factory=dict)
@@ -116,23 +116,23 @@ class _Stored(Notes, frozen=True, kw_only=True):
 
 
 def encode_ledger(ledger: Ledger, notes: Notes) -> bytes:
-    """All that is remembered, as JSON. It has no URL, and no finding's message."""
-    entries = ((key, name, entry) for name, own in ledger.items() for key, entry in own.items())
-    in_order = tuple(sorted(entries, key=lambda each: each[:2]))
-    stored = _Stored(notifications=1, entries=in_order, **msgspec.structs.asdict(notes))
+    """Encode the ledger and its notes as JSON. It contains no URLs and no finding messages."""
+    rows = [(key, receiver, entry) for receiver, entries in ledger.items() for key, entry in entries.items()]
+    rows.sort(key=lambda row: row[:2])
+    stored = _Stored(notifications=1, entries=tuple(rows), **msgspec.structs.asdict(notes))
     return msgspec.json.encode(stored, order="deterministic")
 
 
 def decode_ledger(content: bytes) -> Ledger:
-    """Read what `encode_ledger` wrote; no bytes are an empty ledger. Raises ConfigurationError."""
+    """Decode the ledger from the output of `encode_ledger`, or from b"". Raises ConfigurationError."""
     ledger: Ledger = {}
-    for key, name, entry in _decode(content).entries:
-        ledger.setdefault(name, {})[key] = entry
+    for key, receiver, entry in _decode(content).entries:
+        ledger.setdefault(receiver, {})[key] = entry
     return ledger
 
 
 def decode_notes(content: bytes) -> Notes:
-    """As `decode_ledger`, for the notes."""
+    """Decode the notes from the output of `encode_ledger`, or from b"". Raises ConfigurationError."""
     stored = _decode(content)
     return Notes(**{field: getattr(stored, field) for field in Notes.__struct_fields__})
 
@@ -141,7 +141,8 @@ def _decode(content: bytes) -> _Stored:
     try:
         return msgspec.json.decode(content, type=_Stored) if content else _Stored(notifications=1)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        why, hint = "the record is damaged or from a newer release", "open findings will be sent again"
+        why = "the record is damaged or from a newer release"
+        hint = "open findings will be sent again"
         raise ConfigurationError("read which notifications were sent", why, hint=hint) from error
 
 
@@ -153,60 +154,70 @@ def observe(
     ending: Callable[[Key, datetime], State | None] = lambda *_: State.RESOLVED,
     unsure: Collection[str] = (),
 ) -> Ledger:
-    """The ledger with new findings added, and missing ones ended.
+    """Return the ledger with new findings added, and vanished ones marked as ended.
 
     Args:
-        ledger: the one so far.
-        current: all findings.
-        names: all receivers. The entries of others are kept: their file may be unreadable for a moment.
-        ending: how a missing finding has ended, given its beginning. None: nothing shows that it has.
-        unsure: the codes whose absence says nothing yet.
+        ledger: the previous ledger.
+        current: all current findings.
+        receivers: all receivers' names. Entries of others are kept: their file may be briefly unreadable.
+        end_state: given a vanished finding's key and start, returns how it ended, or None to keep it open.
+        unsettled_codes: the codes whose absence means nothing yet.
     """
-    after = {
-        name: {key: entry for key, entry in own.items() if key in current or key.code not in TOLD_ONCE}
-        for name, own in ledger.items()
+    updated = {
+        receiver: {
+            key: entry for key, entry in entries.items() if key in current or key.code not in TOLD_ONCE
+        }
+        for receiver, entries in ledger.items()
     }
-    for own in after.values():
-        for key, entry in own.items():
+    for entries in updated.values():
+        for key, entry in entries.items():
             if key in current and entry.ended:
-                own[key] = replace(entry, told=None, ended=None)  # it may have been told the end
+                # The finding is back. Send it again, because its end may have been sent.
+                entries[key] = replace(entry, told=None, ended=None)
             elif key not in current and not entry.ended and key.code not in unsure:
-                own[key] = replace(entry, ended=ending(key, entry.since))
+                entries[key] = replace(entry, ended=ending(key, entry.since))
     for key, (finding, chosen) in current.items():
-        for name in _audience(key, chosen, names):
-            own = after.setdefault(name, {})
-            known = own.get(key)
-            if (
-                known is None
-                or known.told is None
-                or (finding.critical and known.severity != finding.severity)
-            ):
-                wording = WORDING if key.code in _WORDED else 0
-                own[key] = Entry(severity=finding.severity, since=finding.since, wording=wording)
-            elif known.severity != finding.severity or known.causes is None:
-                own[key] = replace(known, severity=finding.severity, causes=known.causes or _causes(finding))
-            if key.code in _WORDED and own[key].wording != WORDING:
-                own[key] = _reworded(own[key], finding)
-    return after
+        for receiver in _audience(key, chosen, names):
+            entries = updated.setdefault(receiver, {})
+            entries[key] = _update_entry(entries.get(key), key, finding)
+    return updated
+
+
+def _update_entry(entry: Entry | None, key: Key, finding: Finding) -> Entry:
+    """Return the entry for a current finding. One that has become critical is pending again."""
+    if entry is None or entry.told is None or (finding.critical and entry.severity != finding.severity):
+        wording = WORDING if key.code in _WORDED else 0
+        entry = Entry(severity=finding.severity, since=finding.since, wording=wording)
+    elif entry.severity != finding.severity or entry.causes is None:
+        entry = replace(entry, severity=finding.severity, causes=entry.causes or _causes(finding))
+    if key.code in _WORDED and entry.wording != WORDING:
+        entry = _reworded(entry, finding)
+    return entry
 
 
 def _reworded(known: Entry, finding: Finding) -> Entry:
-    """The entry of another release, with the causes in this release's words. More causes are still news."""
-    causes, told = _causes(finding), known.causes or ()
+    """Adapt an entry of another release to this release's wording.
+
+    The reworded causes count as already sent, unless there are more of them than were sent.
+    """
+    causes = _causes(finding)
+    sent_causes = known.causes or ()
     first_seen = known.outdated_at or finding.since
-    if {*causes} <= {*told} and finding.since == first_seen:
-        # A status has the old words until the next run.
+    if set(causes) <= set(sent_causes) and finding.since == first_seen:
+        # A status keeps the old wording until the next run.
         return replace(known, outdated_at=first_seen)
-    same = causes if len(causes) <= len(told) else ()
-    return replace(known, causes=tuple(dict.fromkeys((*same, *told))), wording=WORDING, outdated_at=None)
+    reworded_causes = causes if len(causes) <= len(sent_causes) else ()
+    merged = tuple(dict.fromkeys((*reworded_causes, *sent_causes)))
+    return replace(known, causes=merged, wording=WORDING, outdated_at=None)
 
 
 def _causes(of: Finding | Notice) -> tuple[int, ...]:
-    return tuple(crc32(each.encode()) for each in of.causes or (of.reason,))
+    """Return a checksum for each cause, or for the reason if there are no causes."""
+    return tuple(crc32(cause.encode()) for cause in of.causes or (of.reason,))
 
 
 def _audience(key: Key, chosen: Collection[str], names: Collection[str]) -> list[str]:
-    """Who is told. A failing receiver cannot be told so, and the others stand in for it."""
+    """Return the receivers to notify. A receiver's own failure goes to the others instead."""
     failing = key.subject if key.code == "ReceiverFailing" else None
     return receivers_for(chosen, [name for name in names if name != failing])
 
@@ -214,7 +225,7 @@ def _audience(key: Key, chosen: Collection[str], names: Collection[str]) -> list
 def owed(
     ledger: Ledger, name: str, current: Mapping[Key, Open], names: Collection[str], now: datetime
 ) -> tuple[Notice, ...]:
-    """What this receiver must be told now, the most urgent first."""
+    """Return the notices that are pending for a receiver, the most urgent first."""
     notices = []
     for key, entry in ledger.get(name, {}).items():
         if entry.ended:
@@ -222,44 +233,54 @@ def owed(
                 Notice(state=entry.ended, severity=entry.severity, since=entry.since, **key._asdict())
             )
         elif key in current and name in _audience(key, current[key].chosen, names):
-            if entry.told is None or not {*_causes(current[key].finding)} <= {*(entry.causes or ())}:
-                notices.append(notice_of(key.cluster, current[key].finding, State.FIRING))
-            # The clock may have been set back.
+            finding = current[key].finding
+            if entry.told is None or not set(_causes(finding)).issubset(entry.causes or ()):
+                notices.append(notice_of(key.cluster, finding, State.FIRING))
+            # abs(), because the clock may have been set back.
             elif abs(now - entry.told) >= REMIND_EVERY[entry.severity] and key.code not in TOLD_ONCE:
-                notices.append(notice_of(key.cluster, current[key].finding, State.REMINDER))
-    return tuple(sorted(notices, key=lambda n: (n.over, n.severity != Severity.CRITICAL, n.state, _key(n))))
+                notices.append(notice_of(key.cluster, finding, State.REMINDER))
+    return tuple(sorted(notices, key=_urgency_order))
+
+
+def _urgency_order(notice: Notice) -> tuple[bool, bool, State, Key]:
+    """Return a sort key that puts open findings before ended ones, and critical ones before warnings."""
+    return notice.over, notice.severity != Severity.CRITICAL, notice.state, _key(notice)
 
 
 def notice_of(cluster: str, finding: Finding, state: State = State.FIRING) -> Notice:
-    """A current finding, for a message."""
+    """Build the notice for a current finding."""
     return Notice(state=state, cluster=cluster, **msgspec.structs.asdict(finding))
 
 
 def message_of(ledger: Ledger, name: str, notices: tuple[Notice, ...], source: str, now: datetime) -> Message:
-    """One message with all these notices. Its id changes only with its content, and for each reminder."""
-    own = ledger[name]
-    content = msgspec.json.encode([name, [(each, own[_key(each)].told) for each in notices]])
+    """Build one message with all notices. Its id changes only with its content, and for each reminder."""
+    entries = ledger[name]
+    content = msgspec.json.encode([name, [(notice, entries[_key(notice)].told) for notice in notices]])
     return Message(
         id=f"msg_{sha256(content).hexdigest()[:32]}",
         kind=Kind.FINDINGS,
         time=now,
         source=source,
         notices=notices,
-        open=sum(not entry.ended and key.code not in TOLD_ONCE for key, entry in own.items()),
+        open=sum(not entry.ended and key.code not in TOLD_ONCE for key, entry in entries.items()),
     )
 
 
 def delivered(ledger: Ledger, name: str, notices: Iterable[Notice], now: datetime) -> Ledger:
-    """The ledger after the receiver accepted these notices. It may have changed while they were sent."""
-    own = dict(ledger[name])
+    """Return the ledger with these notices recorded as accepted by the receiver.
+
+    The ledger may have changed while they were being sent.
+    """
+    entries = dict(ledger[name])
     for notice in notices:
         key = _key(notice)
-        if notice.over and own[key].ended:
-            del own[key]
-        elif not notice.over and key in own and own[key].severity == notice.severity:
-            causes = tuple(dict.fromkeys((*_causes(notice), *(own[key].causes or ()))))[:_MOST_CAUSES]
-            own[key] = replace(own[key], told=now.replace(microsecond=0), causes=causes)
-    return ledger | {name: own}
+        if notice.over and entries[key].ended:
+            del entries[key]
+        elif not notice.over and key in entries and entries[key].severity == notice.severity:
+            earlier_causes = entries[key].causes or ()
+            causes = tuple(dict.fromkeys((*_causes(notice), *earlier_causes)))[:_MOST_CAUSES]
+            entries[key] = replace(entries[key], told=now.replace(microsecond=0), causes=causes)
+    return ledger | {name: entries}
 
 
 def _key(notice: Notice) -> Key:
@@ -274,23 +295,24 @@ class Sent(NamedTuple):
 
 
 def with_sent(history: Sequence[Sent], notices: Iterable[Notice], now: float) -> tuple[Sent, ...]:
-    """The history with one more message, and without those that no longer count."""
-    return (*(each for each in history if now - each.at < WINDOW), Sent(now, Counter(map(_kind, notices))))
+    """Return the history with this message added, and those outside the throttle window dropped."""
+    recent = [sent for sent in history if now - sent.at < WINDOW]
+    return (*recent, Sent(now, Counter(map(_kind, notices))))
 
 
 def is_due(history: Sequence[Sent], notices: Iterable[Notice], now: float) -> bool:
-    """Whether any of the notices may go now. A kind that is new never waits."""
+    """Whether the throttle lets any of the notices through. A new kind of notice never waits."""
     for kind in set(map(_kind, notices)):
-        recent = [each for each in history if kind in each.kinds and now - each.at < WINDOW]
-        count = sum(each.kinds[kind] for each in recent)
-        pause = next((seconds for least, seconds in PAUSES if count >= least), None)
-        if pause is None or now - recent[-1].at >= pause:
+        recent = [sent for sent in history if kind in sent.kinds and now - sent.at < WINDOW]
+        count = sum(sent.kinds[kind] for sent in recent)
+        delay = next((seconds for threshold, seconds in PAUSES if count >= threshold), None)
+        if delay is None or now - recent[-1].at >= delay:
             return True
     return False
 
 
 def retry_after(failures: int) -> float:
-    """Seconds until the next attempt, after so many failures in a row."""
+    """Return the exponential backoff, in seconds, after this many consecutive failures."""
     return min(FIRST_RETRY * 2.0 ** min(failures - 1, 20), LONGEST_RETRY)
 
 
@@ -299,7 +321,7 @@ def _kind(notice: Notice) -> tuple[str, str]:
 
 
 def follow_outages(outages: Outages, refusing: Collection[str], now: datetime) -> Outages:
-    """The outages of the receivers that are owed a message, and have not accepted it."""
+    """Return the start of each failing receiver's outage. Receivers that have recovered are dropped."""
     now = now.replace(microsecond=0)
     return {name: min(outages.get(name, now), now) for name in refusing}  # the clock may have been set back
 
@@ -311,22 +333,22 @@ def undeliverable(
     now: datetime,
     patience: timedelta = UNDELIVERABLE_AFTER,
 ) -> list[Notice]:
-    """The open findings that none of their receivers has accepted for `patience`.
+    """Return the notices of open findings whose receivers have all been failing for `timeout`.
 
-    `due` has what each configured receiver is owed.
+    `pending` maps each configured receiver to its pending notices.
     """
-    dead = {name for name, since in outages.items() if now - since >= patience}
-    reachable = {key for name in due.keys() - dead for key in ledger.get(name, {})}
+    down_receivers = {name for name, since in outages.items() if now - since >= patience}
+    deliverable_keys = {key for name in due.keys() - down_receivers for key in ledger.get(name, {})}
     stuck = {
         Key(notice.cluster, notice.code, notice.subject): notice
-        for name in sorted(dead & due.keys())
+        for name in sorted(down_receivers & due.keys())
         for notice in due[name]
         if not notice.over
     }
-    return [notice for key, notice in stuck.items() if key not in reachable]
+    return [notice for key, notice in stuck.items() if key not in deliverable_keys]
 
 
 def outage_finding(stuck: Sequence[Notice], outages: Outages) -> Finding:
-    """Why the ping fails, for its body."""
+    """Build the finding that explains, in the body of a failure ping, that findings cannot be delivered."""
     message = f"{count_in_words(len(stuck), 'finding')} cannot be delivered to {', '.join(sorted(outages))}"
     return found(Code.RECEIVER_FAILING, min(outages.values()), message, critical=True)

@@ -1,8 +1,8 @@
-"""A message: as JSON for programs, and as text for people. docs/how-to/notifications.md shows both.
+"""Notification messages, rendered as JSON for programs and as text for users.
 
-The sentence that a message about a finding begins with.
-
-Makes a line safe for a receiver. What it then shows can be copied: no character becomes another.
+docs/how-to/notifications.md shows both. The text about a finding begins with its `lead_sentence`. Each line
+is escaped so that it triggers no mention or markup. No character is replaced by another, so that the
+displayed text can be copied.
 """
 
 from __future__ import annotations
@@ -22,11 +22,12 @@ from bao_backup.core.notify.summary import Summary
 from bao_backup.core.text import count_in_words, time_in_words
 from bao_backup.core.values import Moment, Value
 
-#: A message with more findings counts all, and lists only so many.
-MOST_IN_JSON, MOST_IN_TEXT = 100, 5
-#: How many characters of a finding's message are shown, as room gets less.
+#: The number of findings that a message lists. Further ones are only counted.
+MOST_IN_JSON = 100
+MOST_IN_TEXT = 5
+#: The lengths to which a finding's message is truncated, tried in order until the text fits.
 _DETAILS = (1000, 300, 100, 0)
-#: Chat servers that take the webhook cut or refuse a longer text.
+#: Chat servers that accept the webhook truncate or reject a longer text.
 _LONGEST_TEXT = 4000
 
 _SENTENCES: dict[str, str] = {
@@ -73,48 +74,57 @@ _OF_TARGETS = frozenset(
         Code.RETENTION_FAILED,
         Code.VERIFY_FAILED,
         Code.DRILL_FAILED,
-        *(Code(f"{work}{end}") for work in ("Copy", "Scrub", "Prune") for end in ("Failed", "Overdue")),
+        *(Code(f"{work}{suffix}") for work in ("Copy", "Scrub", "Prune") for suffix in ("Failed", "Overdue")),
     }
 )
 
-#: No escape stops a mention in every chat service, but a space does. Schedules and mail addresses stay whole.
+#: No escape prevents a mention in every chat service, but a space does. Schedules and mail addresses are
+#: exempt.
 _MENTION = re.compile(
     r"(?<![A-Za-z0-9])@(?!(?:yearly|annually|monthly|weekly|daily|midnight|hourly|every)(?![\w-]))(?=[^\s@])"
     r"|@(?=everyone|here|room)|(?<=<)[!#](?=\w)"
 )
-#: Only what can take effect: an asterisk after a space ends no emphasis, so a schedule needs no escape.
+#: Matches only markup that can take effect. An asterisk after a space ends no emphasis, so schedules need no
+#: escape.
 _MARKDOWN = re.compile(r"[\\`<>\[\]]|(?<=\S)[*~]|(?<![^\W_])_|_(?![^\W_])|(?<=\|)\||^#")
 
 
 def lead_sentence(code: str, reason: str, cluster: str, subject: str = "") -> str:
-    """What is wrong and why, without keys, addresses and codes. Empty: the finding's own message will do."""
-    is_copy, where = code == Code.COPY_FAILED, ""
+    """Return a sentence on what is wrong and why, without keys, addresses or codes.
+
+    Returns "" if the finding's own message should be used instead.
+    """
+    is_copy = code == Code.COPY_FAILED
+    location = ""
     if subject and code in _OF_TARGETS:
-        where = f" to the target {subject}" if is_copy else f" in the target {subject}"
+        location = f" to the target {subject}" if is_copy else f" in the target {subject}"
     if is_damage(code, reason):
-        return f"A stored backup of {cluster} is damaged{', and was not copied' * is_copy}{where}."
+        consequence = ", and was not copied" if is_copy else ""
+        return f"A stored backup of {cluster} is damaged{consequence}{location}."
     if code not in _SENTENCES:
         return ""
-    return ": ".join(filter(None, (_SENTENCES[code].format(cluster) + where, cause_of(reason)))) + "."
+    sentence = _SENTENCES[code].format(cluster) + location
+    cause = cause_of(reason)
+    return f"{sentence}: {cause}." if cause else f"{sentence}."
 
 
 def as_text(line: str) -> str:
-    """The line for a receiver of plain text."""
+    """Reduce a text to one line, and disable its mentions, for a plain-text receiver."""
     return _MENTION.sub(r"\g<0> ", one_line(line))
 
 
 def as_markdown(line: str) -> str:
-    """The line for a receiver that renders Markdown."""
+    """Escape a line's mentions and markup for a receiver that renders Markdown."""
     return _MARKDOWN.sub(r"\\\g<0>", as_text(line))
 
 
 class State(StrEnum):
-    """What a message says about a finding."""
+    """The state of a finding, as a message reports it."""
 
     FIRING = "firing"
     REMINDER = "reminder"
     RESOLVED = "resolved"
-    #: Its document, or the part for it, was deleted, so nobody knows.
+    #: Its document, or the relevant section, was deleted, so it is no longer monitored.
     REMOVED = "removed"
 
 
@@ -140,7 +150,7 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
     subject: str = ""
     severity: Severity
     since: Moment
-    #: Empty once it is over.
+    #: Empty once the finding has ended.
     message: str = ""
     remedy: str = ""
     reason: str = ""
@@ -148,25 +158,25 @@ class Notice(Value, frozen=True, kw_only=True, omit_defaults=False):
 
     @property
     def over(self) -> bool:
-        """Whether the finding is gone."""
+        """Whether the finding was resolved or removed."""
         return self.state in {State.RESOLVED, State.REMOVED}
 
     @property
     def label(self) -> str:
-        """Its first word for people: "CRITICAL", "STILL WARNING", "RESOLVED"."""
+        """The label that begins its heading: "CRITICAL", "STILL WARNING", "RESOLVED"."""
         if self.over:
             return self.state.upper()
         return f"STILL {self.severity.upper()}" if self.state is State.REMINDER else self.severity.upper()
 
     @property
     def who(self) -> str:
-        """Its cluster. A run from cron may fail before it knows that."""
-        of_run = self.code in {*FAILURES.values(), Code.RUN_WARNING}
-        return self.cluster or ("an unknown cluster" if of_run else "the manager")
+        """The cluster's name, or a substitute. A run from cron may fail before it knows its cluster."""
+        is_from_run = self.code in {*FAILURES.values(), Code.RUN_WARNING}
+        return self.cluster or ("an unknown cluster" if is_from_run else "the manager")
 
     @property
     def heading(self) -> str:
-        """What it is about: "CRITICAL BackupFailing of default/vault"."""
+        """A heading such as "CRITICAL BackupFailing of default/vault"."""
         subject = f" ({self.subject})" if self.subject else ""
         return f"{self.label} {self.code}{subject} of {self.who}"
 
@@ -182,11 +192,11 @@ class Message(Value, frozen=True, kw_only=True):
     id: str
     kind: Kind
     time: Moment
-    #: Who sends it: "serve on host-1".
+    #: The sender, such as "serve on host-1".
     source: str
     #: The most urgent first.
     notices: tuple[Notice, ...] = ()
-    #: How many findings remain for this receiver, whether this message names them or not.
+    #: The number of open findings for this receiver, including those that this message does not list.
     open: int = 0
     #: The address of the status page, if it is configured.
     page: str = ""
@@ -194,9 +204,9 @@ class Message(Value, frozen=True, kw_only=True):
 
     @property
     def severity(self) -> Severity | None:
-        """The highest severity of the findings that are not over."""
-        current = {each.severity for each in self.notices if not each.over}
-        return Severity.CRITICAL if Severity.CRITICAL in current else next(iter(current), None)
+        """The highest severity of the findings that have not ended."""
+        severities = {notice.severity for notice in self.notices if not notice.over}
+        return Severity.CRITICAL if Severity.CRITICAL in severities else next(iter(severities), None)
 
     @property
     def title(self) -> str:
@@ -214,21 +224,23 @@ class Message(Value, frozen=True, kw_only=True):
             return f"bao-backup: summary, {count_in_words(self.open, 'open finding')}"
         if len(self.notices) == 1:
             return f"bao-backup: {self.notices[0].heading}"
-        labels = Counter(each.label for each in self.notices)
-        counted = ", ".join(f"{count} {label}" for label, count in labels.items())
-        return f"bao-backup: {counted or self.kind}"
+        labels = Counter(notice.label for notice in self.notices)
+        counts = ", ".join(f"{count} {label}" for label, count in labels.items())
+        return f"bao-backup: {counts or self.kind}"
 
     def render(
         self, escape: Callable[[str], str] = as_text, fits: Callable[[str, str], bool] = _is_short
     ) -> tuple[str, str]:
-        """The title and the fullest text that `fits` with it. Each line is escaped.
+        """Return the title and the most detailed text for which `fits(title, text)` holds.
 
-        Details go first, then findings, then lines from the end: the first sentence and its remedy stay.
+        Each line is escaped. To shorten the text, details are dropped first, then findings, then lines from
+        the end, so that the first sentence and its remedy stay.
         """
         title = escape(self._title)
-        for shown in range(MOST_IN_TEXT, 0, -1):
-            for longest in _DETAILS if shown == 1 else _DETAILS[:2]:
-                lines = [escape(line) for line in self._lines(shown, longest)]
+        for max_notices in range(MOST_IN_TEXT, 0, -1):
+            detail_lengths = _DETAILS if max_notices == 1 else _DETAILS[:2]
+            for detail_length in detail_lengths:
+                lines = [escape(line) for line in self._lines(max_notices, detail_length)]
                 if fits(title, "\n".join(lines)):
                     return title, "\n".join(lines)
         while len(lines) > 1 and not fits(title, "\n".join(lines)):
@@ -238,22 +250,22 @@ class Message(Value, frozen=True, kw_only=True):
         return title, "\n".join(lines).rstrip()
 
     def _lines(self, shown: int, longest: int) -> Iterator[str]:
+        """Yield the unescaped text. Notices beyond `max_notices` are grouped by label and code."""
         if self.kind is Kind.TEST:
             yield "This is a test notification. Findings will be delivered the same way."
         if self.summary is not None:
             yield from self.summary.lines(shown * 2 if longest else 0)
-            yield from (
-                f"{count_in_words(self.open, 'finding')} {'is' if self.open == 1 else 'are'} open.",
-                "",
-            )
-        for each in self.notices[:shown]:
-            yield from (*_describe(each, longest), "")
+            yield f"{count_in_words(self.open, 'finding')} {'is' if self.open == 1 else 'are'} open."
+            yield ""
+        for notice in self.notices[:shown]:
+            yield from _describe(notice, longest)
+            yield ""
         others: dict[str, list[str]] = {}
-        for each in self.notices[shown:]:
-            others.setdefault(f"{each.label} {each.code}", []).append(each.who)
-        for what, names in others.items():
+        for notice in self.notices[shown:]:
+            others.setdefault(f"{notice.label} {notice.code}", []).append(notice.who)
+        for group, names in others.items():
             more = f" and {len(names) - MOST_IN_TEXT} more" if len(names) > MOST_IN_TEXT else ""
-            yield f"Also {what}: {', '.join(names[:MOST_IN_TEXT])}{more}."
+            yield f"Also {group}: {', '.join(names[:MOST_IN_TEXT])}{more}."
         if others:
             yield "bao-backup status shows all findings."
         if self.page:
@@ -261,8 +273,8 @@ class Message(Value, frozen=True, kw_only=True):
         yield f"Sent by {self.source}."
 
     def to_json(self) -> bytes:
-        """The body of a webhook. `title` and `text` are Markdown, for chat servers that take Slack's form."""
-        counts = Counter((each.state, each.code, each.severity) for each in self.notices)
+        """Encode a webhook's body. `title` and `text` are Markdown, for Slack-compatible chat servers."""
+        counts = Counter((notice.state, notice.code, notice.severity) for notice in self.notices)
         data = {
             "source": self.source,
             "severity": self.severity,
@@ -283,24 +295,28 @@ class Message(Value, frozen=True, kw_only=True):
 
 
 def _describe(notice: Notice, longest: int) -> Iterator[str]:
-    """One plain sentence, the remedy, and at most so many characters of the details."""
-    who, since = notice.who, time_in_words(notice.since)
+    """Yield a notice's lines: its lead sentence, remedy, truncated details and heading."""
+    cluster_label = notice.who
+    since = time_in_words(notice.since)
     if notice.state is State.REMOVED:
-        yield f"No longer monitored for {who}: its document, or the relevant section, was removed."
+        yield f"No longer monitored for {cluster_label}: its document, or the relevant section, was removed."
     elif notice.over:
-        yield f"Resolved for {who}."
+        yield f"Resolved for {cluster_label}."
     else:
-        sentence = lead_sentence(notice.code, notice.reason, who, notice.subject if notice.cluster else "")
-        yield (
-            sentence
-            or f"{notice.cluster or who.capitalize()}: {_cut(notice.message, longest or _DETAILS[1])}"
-        )
+        subject = notice.subject if notice.cluster else ""
+        sentence = lead_sentence(notice.code, notice.reason, cluster_label, subject)
+        if sentence:
+            yield sentence
+        else:
+            message = _cut(notice.message, longest or _DETAILS[1])
+            yield f"{notice.cluster or cluster_label.capitalize()}: {message}"
         yield f"What to do: {notice.remedy}"
         if sentence and longest:
-            yield f"Details: {_cut(notice.message.replace(f'; {notice.remedy}', ''), longest)}"
+            details = notice.message.replace(f"; {notice.remedy}", "")
+            yield f"Details: {_cut(details, longest)}"
     yield f"{notice.heading}, {'first seen' if notice.over else 'since'} {since}"
 
 
 def _cut(text: str, longest: int) -> str:
-    """Shorten the middle: an error ends with its own advice."""
+    """Shorten a text in the middle, because an error ends with its hint."""
     return text if len(text) <= longest else f"{text[: longest // 2]} ... {text[-longest // 2 :]}"

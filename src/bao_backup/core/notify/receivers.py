@@ -1,4 +1,4 @@
-"""Receivers as the installer writes them, and which of them hear of a cluster."""
+"""Parses the configured receivers, recognises pings, and selects the receivers for a cluster."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from typing import NamedTuple
 from bao_backup.core.assignments import UnclearLineError, read_assignments
 from bao_backup.core.notify.run_findings import FAILURES
 
-#: The name of receivers that were given none. The second is "default-2".
+#: The name of the first unnamed receiver. The second is "default-2".
 DEFAULT = "default"
 #: The name of the dead man's ping. "ping-scrub" is that of `scrub` from cron, and so on.
 PING = "ping"
@@ -34,14 +34,14 @@ KUMA = re.compile(r"https?://[^?#]+/api/push/[\w-]+/*([?#]|$)", re.IGNORECASE)
 
 @dataclass(frozen=True)
 class Receiver:
-    """A name that may be shown, and a URL that may not."""
+    """A configured receiver. Its name may be shown; its URL is secret."""
 
     name: str
     url: str = field(repr=False)
 
 
 class Role(NamedTuple):
-    """What a receiver is."""
+    """The type of a receiver, and what it is sent."""
 
     #: "webhook", "ping", or the service's name.
     kind: str
@@ -51,66 +51,76 @@ class Role(NamedTuple):
     summary: str = ""
 
     def __str__(self) -> str:
-        words = f"{self.kind} of {self.watches}" if self.watches else self.kind
-        return f"{words} with a {self.summary} summary" if self.summary else words
+        description = f"{self.kind} of {self.watches}" if self.watches else self.kind
+        return f"{description} with a {self.summary} summary" if self.summary else description
 
 
 def parse_receivers(lines: Iterable[str]) -> tuple[Receiver, ...]:
-    """The receivers of lines in the form `NAME=URL` or `URL`. Empty lines and comments are skipped."""
-    receivers, unnamed = [], 0
+    """Parse lines of the form `NAME=URL` or `URL`. Blank lines and comments are skipped."""
+    receivers = []
+    unnamed_count = 0
     for line in map(str.strip, lines):
         if assigned := _as_in_a_shell(line):
             receivers += assigned
             continue
         text = re.split(r"\s#(?:\s|$)", line)[0].rstrip()
-        if named := _NAMED.fullmatch(text):
-            receivers.append(Receiver(named[1], named[2].strip("\"'")))
+        if match := _NAMED.fullmatch(text):
+            receivers.append(Receiver(match[1], match[2].strip("\"'")))
         elif text and not text.startswith("#"):
-            unnamed += 1
-            receivers.append(Receiver(DEFAULT if unnamed == 1 else f"{DEFAULT}-{unnamed}", text.strip("\"'")))
+            unnamed_count += 1
+            receivers.append(
+                Receiver(DEFAULT if unnamed_count == 1 else f"{DEFAULT}-{unnamed_count}", text.strip("\"'"))
+            )
     return tuple(receivers)
 
 
 def _as_in_a_shell(line: str) -> list[Receiver]:
-    """The receivers of a line with `export`, a comment or a semicolon. A bare URL may have any character."""
+    """Parse a line in shell syntax, with `export`, a comment or a semicolon. Returns [] for other lines.
+
+    A bare URL may contain any character, so it is not parsed this way.
+    """
     with suppress(UnclearLineError):
-        found = read_assignments(line) if re.search(r"\s|;$", line) else []
-        are_urls = all("://" in each.value for each in found[1:])  # else the semicolon is in the first
-        if are_urls and all(_NAMED.fullmatch(f"{each.name}=") for each in found):
-            return [Receiver(each.name, each.value) for each in found]
+        assignments = read_assignments(line) if re.search(r"\s|;$", line) else []
+        # Unless the later values are URLs too, the semicolon is part of the first URL.
+        are_urls = all("://" in assignment.value for assignment in assignments[1:])
+        if are_urls and all(_NAMED.fullmatch(f"{assignment.name}=") for assignment in assignments):
+            return [Receiver(assignment.name, assignment.value) for assignment in assignments]
     return []
 
 
 def watched_command(receiver: Receiver, command: str = "backup") -> str:
-    """The command whose dead man's ping this receiver is. Empty if it takes messages.
+    """Return the command that this receiver monitors as a dead man's ping, or "" if it is not a ping.
 
-    The URL's form tells, or else the name. `command` is for a ping whose name has none.
+    A ping is recognised by its URL or its name. `command` is the default if the name contains none.
     """
     words = re.split(r"[-_.]", receiver.name.lower())
     # A signed webhook, or a service, may have such a name by chance.
-    plain = receiver.url.lower().startswith(("http://", "https://")) and "#" not in receiver.url
-    named = words[0] in {PING, "healthchecks"} and plain
-    if not (named or is_ping_name(receiver.name) or is_ping_url(receiver.url)):
+    is_plain_http = receiver.url.lower().startswith(("http://", "https://")) and "#" not in receiver.url
+    is_named_like_ping = words[0] in {PING, "healthchecks"} and is_plain_http
+    if not (is_named_like_ping or is_ping_name(receiver.name) or is_ping_url(receiver.url)):
         return ""
     return next((word for word in words if word in FAILURES), command)
 
 
 def is_ping_name(name: str) -> bool:
-    """Whether only a ping may have this name."""
+    """Whether the name is reserved for pings."""
     return name.partition("-")[0] == PING
 
 
 def is_ping_url(url: str) -> bool:
-    """Whether any request to the URL counts as a sign of life, so that a failure must not be posted to it."""
+    """Whether any request to the URL counts as a heartbeat, so that failures must not be posted to it."""
     return bool(_HEALTHCHECKS.match(url) or KUMA.match(url))
 
 
 def unknown_receivers(chosen: Iterable[str], names: Collection[str]) -> list[str]:
-    """The names that a document chose, and that are not among those that take messages."""
+    """Return the receivers that a document chose, but that are not available for messages."""
     return [name for name in chosen if name not in names]
 
 
 def receivers_for(chosen: Collection[str], names: Collection[str]) -> list[str]:
-    """Who is told: the chosen ones, else the default ones, else all. A wrong choice silences nothing."""
+    """Return the receivers to notify: the chosen ones, or else the default ones, or else all.
+
+    A document that chooses an unknown receiver therefore loses no notifications.
+    """
     default = [name for name in names if name.partition("-")[0] == DEFAULT]
     return [name for name in names if name in chosen] or default or list(names)

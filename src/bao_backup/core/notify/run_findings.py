@@ -29,13 +29,13 @@ class RunReport(NamedTuple):
     """What a command did in each target. As in a finding's subject, the primary target has the empty name."""
 
     command: str
-    #: Of the whole command.
+    #: The result of the whole command.
     result: Result
-    #: The targets that it tried. For `backup`, each has the result of an attempt or of a copy.
+    #: The result for each target that was tried. For `backup`, that of an attempt or of a copy.
     tried: Mapping[str, Result]
-    #: The targets that the document gives to this command. None: unknown.
+    #: The targets that the document configures for this command. None: unknown.
     covered: Collection[str] | None = None
-    #: The target that the options picked.
+    #: The target selected on the command line.
     picked: str = ""
     #: Whether the backup job has found that the primary target lost its earlier backups.
     primary_emptied: bool = False
@@ -47,14 +47,17 @@ class RunReport(NamedTuple):
 
 
 def run_findings(run: RunReport) -> Iterator[Finding]:
-    """What a person must know of this run. No manager retries it, so a failure is urgent."""
-    command, at = run.command, run.result.finished
-    for name, result in ({run.picked: run.result} if command == "backup" else run.tried).items():
+    """Yield the findings of a run. No manager retries it, so a failure is urgent."""
+    command = run.command
+    finished = run.result.finished
+    results = {run.picked: run.result} if command == "backup" else run.tried
+    for name, result in results.items():
         if result.exit_code:
-            work, code = _work(command, name), FAILURES[command]
-            yield failure(code, at, work, result.reason, result.message, urgent=True, subject=name)
+            work = _work(command, name)
+            code = FAILURES[command]
+            yield failure(code, finished, work, result.reason, result.message, urgent=True, subject=name)
     if warnings := warnings_to_tell(run.result, reports_holds=command == "backup"):
-        yield run_warning(command, at, warnings)
+        yield run_warning(command, finished, warnings)
     if command == "backup" and run.result.succeeded:
         yield from _backup_findings(run)
 
@@ -65,35 +68,40 @@ def _work(command: str, target: str) -> str:
 
 
 def _backup_findings(run: RunReport) -> Iterator[Finding]:
-    result, at = run.result, run.result.finished
-    for name, tried in run.tried.items():
-        if tried.succeeded:
+    """Yield the findings of a successful backup: failed targets, retention, holds, encryption, expiry."""
+    result = run.result
+    finished = result.finished
+    for name, attempt in run.tried.items():
+        if attempt.succeeded:
             continue
         if name:
             yield failure(
-                Code.COPY_FAILED, at, _work("copy", name), tried.reason, tried.message, subject=name
+                Code.COPY_FAILED, finished, _work("copy", name), attempt.reason, attempt.message, subject=name
             )
         else:
-            message = describe_fallback(result.target, tried.reason, tried.message)
-            yield found(Code.PRIMARY_TARGET_FAILING, at, message, reason=tried.reason)
+            message = describe_fallback(result.target, attempt.reason, attempt.message)
+            yield found(Code.PRIMARY_TARGET_FAILING, finished, message, reason=attempt.reason)
     if result.retention is not None and result.retention.failed:
-        yield found(Code.RETENTION_FAILED, at, result.retention.failed[0], subject=run.holder)
+        yield found(Code.RETENTION_FAILED, finished, result.retention.failed[0], subject=run.holder)
     yield from _holds(run)
     if result.encryption_stopped:
-        yield found(Code.ENCRYPTION_STOPPED, at, ENCRYPTION_STOPPED, subject=run.picked)
+        yield found(Code.ENCRYPTION_STOPPED, finished, ENCRYPTION_STOPPED, subject=run.picked)
     for expiry in result.expiries:
-        if is_due(expiry, None, at):
-            message = expiry.describe(at)
-            yield found(Code.CREDENTIAL_EXPIRING, at, message, remedy=expiry.remedy, subject=expiry.subject)
+        if is_due(expiry, None, finished):
+            message = expiry.describe(finished)
+            yield found(
+                Code.CREDENTIAL_EXPIRING, finished, message, remedy=expiry.remedy, subject=expiry.subject
+            )
 
 
 def _holds(run: RunReport) -> Iterator[Finding]:
-    """The holds in each target. One that the copies share with their source is told once."""
-    at, source = run.result.finished, run.tried[run.holder]
+    """Yield the fork and loss findings of each target. One shared with the source is reported once."""
+    finished = run.result.finished
+    source = run.tried[run.holder]
     for name, result in run.tried.items():
-        where = f"in the target {name}, " if name else ""
+        prefix = f"in the target {name}, " if name else ""
         if result.forked and (name == run.holder or not source.forked):
             causes = (backup_named_in(result.forked),)
-            yield found(Code.CLUSTER_FORKED, at, where + result.forked, subject=name, causes=causes)
+            yield found(Code.CLUSTER_FORKED, finished, prefix + result.forked, subject=name, causes=causes)
         if result.shrunk and (name == run.holder or not source.shrunk):
-            yield found(Code.INVENTORY_DROPPED, at, where + result.loss_in_words, subject=name)
+            yield found(Code.INVENTORY_DROPPED, finished, prefix + result.loss_in_words, subject=name)

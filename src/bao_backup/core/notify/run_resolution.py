@@ -1,4 +1,4 @@
-"""What a run from cron shows about earlier findings. A skipped or failed target shows nothing."""
+"""Decides which earlier findings a run from cron resolves. A skipped or failed target resolves none."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ _OF_UNSEALING = (
     keys.RecordsUnreadableError,
     MountsNotServedError,
 )
-#: Why a drill failed -> the levels of the drills that test this. A drill without keys tests none of them.
+#: A drill's failure reason -> the drill levels that retest it. A drill without keys retests none of them.
 _LEVELS_THAT_TEST = {
     **{error.reason: {DrillLevel.UNSEALED, DrillLevel.ANSWERED} for error in _OF_UNSEALING},
     **{error.reason: {DrillLevel.ANSWERED} for error in (CanaryError, keys.SecretNotInBackupError)},
@@ -35,10 +35,12 @@ _LEVELS_THAT_TEST = {
 
 
 def notes_after(notes: JobNotes, run: RunReport, failed_before: Collection[str]) -> JobNotes:
-    """What the job remembers after this run. `failed_before` has the targets with an open failure."""
-    covered = run.covered
+    """Return the job's notes after this run. `failed_before` lists the targets with an open failure."""
+    configured = run.covered
     holdings = tuple(
-        old for old in notes.holdings if not old.target or covered is None or old.target in covered
+        entry
+        for entry in notes.holdings
+        if not entry.target or configured is None or entry.target in configured
     )
     damage = dict(notes.damage)
     for target, result in run.tried.items():
@@ -54,6 +56,7 @@ def notes_after(notes: JobNotes, run: RunReport, failed_before: Collection[str])
 
 
 def _misses_damage(run: RunReport, target: str, result: Result, holdings: Sequence[KnownHoldings]) -> bool:
+    """Whether the target's earlier damage may remain even though the run succeeded there."""
     if run.command == "backup":
         return target != run.holder and misses_damage(result, emptied=is_primary_emptied(holdings))
     reads_primary = run.command == "copy" or (run.command in {"scrub", "verify"} and not target)
@@ -62,21 +65,21 @@ def _misses_damage(run: RunReport, target: str, result: Result, holdings: Sequen
 
 
 def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of_job: JobNotes) -> bool:
-    """Whether the store, as a backup saw it, shows the end of another job's failure in this target."""
+    """Whether what a backup run observed in this target resolves another job's failure there."""
     result = run.tried.get(target)
     if result is None or not result.succeeded or result.damaged is None:
         return False
 
-    def passed_since(check: datetime | None) -> bool:
-        # With `verify: Full`, each backup reports its own reading.
-        return check is not None and since < check <= result.started
+    def passed_since(checked_at: datetime | None) -> bool:
+        # With `verify: Full`, each backup reports its own verification, which does not count.
+        return checked_at is not None and since < checked_at <= result.started
 
     match code:
         case Code.DRILL_FAILED:
             levels = _LEVELS_THAT_TEST.get(of_job.drill_failure)
             return passed_since(result.last_drilled) and (levels is None or result.last_drill_level in levels)
         case Code.SCRUB_FAILED | Code.VERIFY_FAILED:
-            # Damage without a record is in no listing, repaired or not.
+            # Unrecorded damage appears in no listing, whether or not it was repaired.
             return result.damaged == 0 and of_job.damage.get(target, passed_since(result.last_verified))
         case Code.COPY_FAILED:
             missed = target in of_job.damage and misses_damage(result, emptied=run.primary_emptied)
@@ -86,8 +89,8 @@ def backup_disproves(run: RunReport, code: str, target: str, since: datetime, of
 
 
 def absence_after(run: RunReport, code: str, subject: str, notes: JobNotes) -> Absence:
-    """Why the run lacks a finding that an earlier run of the same job had. `notes` include this run."""
-    if code == Code.CREDENTIAL_EXPIRING:  # its subject is no target
+    """Return why this run does not have a finding of the job's earlier runs. `notes` include this run."""
+    if code == Code.CREDENTIAL_EXPIRING:  # its subject is not a target
         return _repaired_if(_has_listed(run, run.picked))
     if subject and run.covered is not None and subject not in run.covered:
         return Absence.UNWATCHED
@@ -112,14 +115,14 @@ def _has_worked(run: RunReport, target: str) -> bool:
 
 
 def _found_nothing(command: str, result: Result) -> bool:
-    """Whether the work passed only because its target is empty, as a folder that was just created is."""
+    """Whether the command succeeded only because its target is empty, like a newly created folder."""
     if command == "prune":
         return result.retention is not None and not result.retention.kept
     return command in {"scrub", "verify"} and not result.stored
 
 
 def _disproves(run: RunReport, code: str, target: str, result: Result) -> bool:
-    """Whether the backup or the copy that this target took ends the finding."""
+    """Whether a successful backup or copy to this target resolves the finding."""
     match code:
         case Code.PRIMARY_TARGET_FAILING:
             return True
@@ -136,7 +139,7 @@ def _disproves(run: RunReport, code: str, target: str, result: Result) -> bool:
 
 
 def _has_listed(run: RunReport, target: str) -> bool:
-    """Whether the run saw the target's backups. A backup succeeds even if the listing after it fails."""
+    """Whether the run listed the target's backups. A backup succeeds even if that listing fails."""
     result = run.tried.get(target)
     return result is not None and result.succeeded and (target != run.holder or result.stored > 0)
 

@@ -1,4 +1,4 @@
-"""The daily or weekly proof of life: when it is due, and what it says of each cluster."""
+"""The daily or weekly summary, a sign of life: when it is due, and what it reports for each cluster."""
 
 from __future__ import annotations
 
@@ -24,42 +24,53 @@ class ClusterSummary(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class Summary(Value, frozen=True, kw_only=True, omit_defaults=False):
-    """What was done since a time."""
+    """The clusters' last successes, for the period that began at `since`."""
 
     since: Moment
-    #: The one with the oldest backup first.
+    #: Sorted by last backup, oldest first.
     clusters: tuple[ClusterSummary, ...]
 
     def lines(self, most: int) -> Iterator[str]:
-        """The counts, and a line for at most so many clusters."""
-        times = [(each.backup, each.scrub, each.drill) for each in self.clusters]
-        done = [sum((each[kind] or _FIRST) >= self.since for each in times) for kind in range(3)]
+        """Yield a line with the totals, then one line each for up to `max_clusters` clusters."""
+        total = len(self.clusters)
+        backed_up = sum(self._is_in_period(row.backup) for row in self.clusters)
+        verified = sum(self._is_in_period(row.scrub) for row in self.clusters)
+        drilled = sum(self._is_in_period(row.drill) for row in self.clusters)
         yield (
-            f"Since {time_in_words(self.since)}, out of {count_in_words(len(times), 'cluster')}: "
-            f"{done[0]} backed up, {done[1]} verified, {done[2]} drilled."
+            f"Since {time_in_words(self.since)}, out of {count_in_words(total, 'cluster')}: "
+            f"{backed_up} backed up, {verified} verified, {drilled} drilled."
         )
-        for cluster, last in zip(self.clusters[:most], times, strict=False):
-            backup, scrub, drill = (time_in_words(each) if each else "never" for each in last)
-            yield f"{cluster.cluster}: last backup {backup}, scrub {scrub}, drill {drill}"
-        if 0 < most < len(times):
-            yield f"{len(times) - most} more with newer backups are not listed."
+        for row in self.clusters[:most]:
+            backup = _format_last_success(row.backup)
+            scrub = _format_last_success(row.scrub)
+            drill = _format_last_success(row.drill)
+            yield f"{row.cluster}: last backup {backup}, scrub {scrub}, drill {drill}"
+        if 0 < most < total:
+            yield f"{total - most} more with newer backups are not listed."
+
+    def _is_in_period(self, time: datetime | None) -> bool:
+        return (time or _FIRST) >= self.since
+
+
+def _format_last_success(time: datetime | None) -> str:
+    return time_in_words(time) if time else "never"
 
 
 def period_start(period: str, now: datetime) -> datetime:
-    """When the summary was last due."""
+    """Return the start of the current period, which is when a summary was last due."""
     return now - (now - _FIRST) % PERIODS[period]
 
 
 def summary_of(clusters: Iterable[ClusterHealth], period: str, now: datetime) -> Summary:
-    """The summary of the last day or week."""
+    """Build the summary of the last day or week."""
     rows = (
         ClusterSummary(
-            cluster=f"{each.namespace}/{each.name}",
-            backup=each.status.last_backup_time,
-            scrub=each.status.scrub.last_success_time if each.status.scrub else None,
-            drill=each.status.restore_test.last_success_time if each.status.restore_test else None,
+            cluster=f"{cluster.namespace}/{cluster.name}",
+            backup=cluster.status.last_backup_time,
+            scrub=cluster.status.scrub.last_success_time if cluster.status.scrub else None,
+            drill=cluster.status.restore_test.last_success_time if cluster.status.restore_test else None,
         )
-        for each in clusters
+        for cluster in clusters
     )
-    oldest_first = sorted(rows, key=lambda each: each.backup or _FIRST)
+    oldest_first = sorted(rows, key=lambda row: row.backup or _FIRST)
     return Summary(since=(now - PERIODS[period]).replace(microsecond=0), clusters=tuple(oldest_first))

@@ -1,4 +1,4 @@
-"""Sends the messages that `core.notify` finds due: for a manager, and for one run from cron.
+"""Sends the notifications that are due according to `core.notify`, for a manager or a run from cron.
 
-No backup ever waits for it. Start with `dispatcher.py`.
+Sending never blocks a backup. Start with `dispatcher`.
 """

@@ -1,4 +1,4 @@
-"""The ledger with its store. A store that fails stops no message: it may be what must be told."""
+"""The ledger with its store. A failing store blocks no message, since its failure may need reporting."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from bao_backup.ports.notifier import LedgerStore
 
 
 class MemoryStore:
-    """A `LedgerStore` that ends with the process."""
+    """An in-memory `LedgerStore`."""
 
     def __init__(self) -> None:
         self._content = b""
@@ -33,15 +33,15 @@ class MemoryStore:
 
 
 class SavedLedger:
-    """Keeps the ledger in memory, and writes it only if it has changed.
+    """Keeps the ledger and its notes in memory, and saves them only if they have changed.
 
     Attributes:
         entries: the ledger.
-        roster: the clusters that the manager backs up. It is stored with the ledger.
-        summaries: when each receiver got its last one. They are stored with it, too.
-        outages: since when receivers refuse their messages. So are they.
-        job: what a job from cron remembers. None for a manager.
-        trouble: why the store failed at the last `sync`.
+        roster: the clusters that the manager backs up.
+        summaries: when each receiver got its last summary.
+        outages: since when each failing receiver has been failing.
+        job: the saved state of a cron job. None for a manager.
+        store_error: why the store failed at the last `sync`, or None.
     """
 
     def __init__(self, store: LedgerStore, warn: Callable[[BaoBackupError], None]) -> None:
@@ -51,7 +51,8 @@ class SavedLedger:
         self.outages: Outages = {}
         self.job: JobNotes | None = None
         self.trouble: BaoBackupError | None = None
-        self._store, self._warn = store, warn
+        self._store = store
+        self._warn = warn
         self._saved: tuple[Ledger, Notes] | None = None
 
     @property
@@ -63,13 +64,7 @@ class SavedLedger:
         """Load the ledger if that has not succeeded yet, then save what has changed."""
         try:
             if self._saved is None:
-                stored, notes = self._saved = self._decode(self._store.load())
-                names = stored.keys() | self.entries.keys()
-                self.entries = {name: stored.get(name, {}) | self.entries.get(name, {}) for name in names}
-                self.roster = notes.clusters | self.roster
-                self.summaries = notes.summaries | self.summaries
-                self.outages = self.outages | notes.outages
-                self.job = self.job or notes.job
+                self._load()
             notes = Notes(clusters=self.roster, summaries=self.summaries, outages=self.outages, job=self.job)
             if (current := (self.entries, notes)) != self._saved:
                 self._store.save(encode_ledger(*current))
@@ -81,7 +76,19 @@ class SavedLedger:
         else:
             self.trouble = None
 
+    def _load(self) -> None:
+        """Load the stored state, and merge it with what has accumulated in memory."""
+        stored, notes = self._decode(self._store.load())
+        self._saved = (stored, notes)
+        names = stored.keys() | self.entries.keys()
+        self.entries = {name: stored.get(name, {}) | self.entries.get(name, {}) for name in names}
+        self.roster = notes.clusters | self.roster
+        self.summaries = notes.summaries | self.summaries
+        self.outages = self.outages | notes.outages
+        self.job = self.job or notes.job
+
     def _decode(self, content: bytes) -> tuple[Ledger, Notes]:
+        """Decode the stored state. Unreadable content causes a warning, and counts as empty."""
         try:
             return decode_ledger(content), decode_notes(content)
         except BaoBackupError as error:

@@ -1,4 +1,5 @@
-"""The commands `trigger` and `status`, for a manager on this machine or on Kubernetes.
+"""The commands that query a manager: `status`, `health`, `trigger` and `check --kubernetes`.
 
-They never execute a backup themselves. Start with `status` and `trigger`.
+The manager may be on this machine or on Kubernetes; `health` can also check the targets directly. No command
+here takes a backup itself. Start with `status` and `trigger`.
 """

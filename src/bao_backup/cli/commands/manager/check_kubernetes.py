@@ -1,4 +1,4 @@
-"""`check --kubernetes`: what a manager finds there. It only reads, and needs no manager."""
+"""`check --kubernetes`: checks the installation and its documents. Read-only, and needs no manager."""
 
 from __future__ import annotations
 
@@ -36,32 +36,32 @@ _DEFAULTS = Allowlist(audiences=(DEFAULT_AUDIENCE,))
 
 
 def check(manager: ManagerSelection, cluster: str | None) -> CheckReport:
-    """Check the surroundings, and this cluster's document or all of them."""
+    """Check the CRDs, policies, operators and manager, and the document of `cluster` or of all clusters."""
     namespace, _, name = (cluster or "").rpartition("/")
 
-    async def ask(api: KubernetesApi) -> list[CheckLine]:
+    async def run_checks(api: KubernetesApi) -> list[CheckLine]:
         nonlocal namespace
         if name and not namespace:
             namespace = "default"
-            with suppress(KubernetesMissingError, KubernetesDeniedError):  # a line of the report says so
+            with suppress(KubernetesMissingError, KubernetesDeniedError):  # reported by a later check
                 namespace = (await find_named(api, name, print_message)).namespace
         groups = await served_groups(api)
         if not groups:
             return [installation.no_definition(GROUPS)]
         lines = []
-        for what, part in (("crd", _definitions), ("policy", _policies), ("operator", _operators)):
+        for check_name, run_check in (("crd", _definitions), ("policy", _policies), ("operator", _operators)):
             try:
-                lines += [line async for line in part(api)]
+                lines += [line async for line in run_check(api)]
             except KubernetesDeniedError as error:
-                served = f"served in {' and '.join(groups)}; " if what == "crd" else ""
+                served = f"served in {' and '.join(groups)}; " if check_name == "crd" else ""
                 lines.append(
                     not_permitted(
-                        what, f"{served}{error.why}", "run the check with an administrator's kubeconfig"
+                        check_name, f"{served}{error.why}", "run the check with an administrator's kubeconfig"
                     )
                 )
         return lines + await _manager(api, manager, namespace, name) + await _documents(api, namespace, name)
 
-    lines = tuple(with_api(manager, ask))
+    lines = tuple(with_api(manager, run_checks))
     return CheckReport(namespace=namespace, name=name, lines=lines)
 
 
@@ -83,10 +83,11 @@ async def _operators(api: KubernetesApi) -> AsyncIterator[CheckLine]:
 async def _manager(
     api: KubernetesApi, manager: ManagerSelection, namespace: str, name: str
 ) -> list[CheckLine]:
-    now, options = datetime.now(UTC), manager.helm_options
+    now = datetime.now(UTC)
+    options = manager.helm_options
     try:
         if name:
-            with suppress(KubernetesMissingError):  # a document is lost with its namespace, as the Role is
+            with suppress(KubernetesMissingError):  # deleting a namespace deletes both document and Role
                 fleet = await read_manager_of(api, await find_cluster(api, namespace, name), now, options)
                 return list(installation.judge_manager(fleet))
         fleet = await read_fleet(api, (namespace,) if namespace else (), now, options)
@@ -97,13 +98,14 @@ async def _manager(
 
 async def _documents(api: KubernetesApi, namespace: str, name: str) -> list[CheckLine]:
     try:
-        found = [await find_cluster(api, namespace, name)] if name else await list_clusters(api, namespace)
+        clusters = [await find_cluster(api, namespace, name)] if name else await list_clusters(api, namespace)
     except KubernetesMissingError:
-        doing, hint = f"check {namespace}/{name}", "list the clusters with kubectl get baoc -A"
+        doing = f"check {namespace}/{name}"
+        hint = "list the clusters with kubectl get baoc -A"
         return [failed("cluster", ConfigurationError(doing, "the cluster does not exist", hint=hint))]
     except KubernetesDeniedError as error:
         return [failed("cluster", error)]
-    lines = [line for cached in sorted(found) for line in _lines_of(cached)]
+    lines = [line for cached in sorted(clusters) for line in _lines_of(cached)]
     return lines or [skipped("cluster", "no OpenBaoCluster was found")]
 
 

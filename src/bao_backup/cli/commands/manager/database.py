@@ -1,4 +1,4 @@
-"""Opens the database of the embedded manager, for other processes than the manager."""
+"""Opens the embedded manager's database from another process."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ def open_state(state: Path, access: Access = Access.READ) -> Database:
     """Open the manager's database, without migrating it. Raises ConfigurationError if it does not exist."""
     file = state / DATABASE
     try:
-        there = file.is_file()
+        exists = file.is_file()
     except OSError as error:
         why = (error.strerror or "failed").lower()
         hint = "run this command as the manager's user"
         raise ConfigurationError(f"open the manager's state {file}", why, hint=hint) from error
-    if not there:
+    if not exists:
         hint = "pass the manager's state directory with --state, or start bao-backup serve to create it"
         raise ConfigurationError(f"open the manager's state {file}", "the file does not exist", hint=hint)
     return Database(file, access)

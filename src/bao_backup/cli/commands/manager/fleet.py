@@ -1,4 +1,4 @@
-"""The health of a manager as seen from outside: from its state folder, or from the API server."""
+"""Reads a manager's health from another process: from its state directory, or from the API server."""
 
 from __future__ import annotations
 
@@ -23,42 +23,49 @@ from bao_backup.core.health.manager import file_findings, manager_down, unattend
 
 
 def local_fleet(state: Path, namespaces: Sequence[str] = ()) -> Fleet:
-    """The health of `serve`, and of its clusters in these namespaces, or in all."""
+    """Read the health of `serve` and of its clusters in `namespaces` (empty: all)."""
     now = datetime.now(UTC)
     with closing(open_state(state)) as database:
-        rows, complaints = Clusters(database).present(), database.complaints()
-        written = datetime.fromtimestamp(database.file.stat().st_mtime, UTC)
+        rows = Clusters(database).present()
+        file_errors = database.complaints()
+        modified_at = datetime.fromtimestamp(database.file.stat().st_mtime, UTC)
     clusters = tuple(
         _health_of(row, now)
         for row in rows
         if row.state is ClusterState.CONFIGURED and (not namespaces or row.namespace in namespaces)
     )
     if manager_runs(state):
-        own = (*unattended(clusters, now), *PublishedFindings(state).read())
+        manager_findings = (*unattended(clusters, now), *PublishedFindings(state).read())
     else:
-        own = (manager_down(written, f"no manager is running with the state directory {state}"),)
-    # The database has the complaints, too: also of a manager that is down, or of an earlier release.
-    findings = {(each.code, each.subject): each for each in (*file_findings(complaints, written), *own)}
+        manager_findings = (
+            manager_down(modified_at, f"no manager is running with the state directory {state}"),
+        )
+    # Take file errors from the database too: it has them even if the manager is down, or an earlier release.
+    findings = {
+        (finding.code, finding.subject): finding
+        for finding in (*file_findings(file_errors, modified_at), *manager_findings)
+    }
     return Fleet(at=now, clusters=clusters, findings=worst_first(findings.values()))
 
 
 def kubernetes_fleet(manager: ManagerSelection, namespaces: Sequence[str] = ()) -> Fleet:
-    """The health of the operators, and of the clusters in these namespaces, or in all."""
-    there = load("bao_backup.cli.commands.manager.on_kubernetes")
-    outside = load("bao_backup.adapters.kubernetes.runtime.remote_health")
-    fleet: Fleet = there.with_api(
-        manager, lambda api: outside.read_fleet(api, namespaces, datetime.now(UTC), manager.helm_options)
+    """Read the health of the operators and of the clusters in `namespaces` (empty: all)."""
+    on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
+    remote_health = load("bao_backup.adapters.kubernetes.runtime.remote_health")
+    fleet: Fleet = on_kubernetes.with_api(
+        manager,
+        lambda api: remote_health.read_fleet(api, namespaces, datetime.now(UTC), manager.helm_options),
     )
     return fleet
 
 
 def completer_for(state: Path, manager: ManagerSelection | None) -> RemedyCompleter:
-    """Completes the remedies of the manager that a command asks."""
+    """Return a completer that adds the selected manager's options to the commands in remedies."""
     if manager is None:
         return RemedyCompleter.of_manager(published_options(state) | path_options({"--state": state}))
-    chosen = {"--kubeconfig": manager.kubeconfig, "--context": manager.context}
+    options = {"--kubeconfig": manager.kubeconfig, "--context": manager.context}
     return RemedyCompleter.of_manager(
-        {"--kubernetes": ""} | {name: value for name, value in chosen.items() if value}
+        {"--kubernetes": ""} | {name: value for name, value in options.items() if value}
     )
 
 

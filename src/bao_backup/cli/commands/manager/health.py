@@ -74,16 +74,16 @@ class _Cluster(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class _Response(NamedTuple):
-    """What the manager or the targets say."""
+    """The result of querying the manager or the targets."""
 
     of_manager: tuple[Finding, ...]
     clusters: list[_Cluster]
-    #: What could not be found out about the manager. Empty: nothing.
+    #: What could not be checked about the manager, if anything.
     unchecked: str = ""
 
 
 class _Plugin(click.Command):
-    """Ends every error as UNKNOWN. The program's own exit codes would read as warning or critical."""
+    """Reports every error as UNKNOWN, because the usual exit codes would mean warning or critical."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
         as_json = not {"json", "--output=json", "-ojson"}.isdisjoint(args)
@@ -157,33 +157,40 @@ def health_command(
     """
     now = datetime.now(UTC)
     try:
-        ask = partial(_ask, max_age, retired, state, manager, namespaces, source, now, timeout=timeout)
-        of_manager, clusters, unchecked = within(timeout, ask)
+        query = partial(_ask, max_age, retired, state, manager, namespaces, source, now, timeout=timeout)
+        manager_findings, clusters, unchecked = within(timeout, query)
     except TimeoutError as error:
-        whom = "the manager" if _asks_manager(max_age, source) else "the target"
-        hint = f"check that {whom} is reachable, or raise --timeout"
-        raise DeadlineError(f"query {whom}", f"no response within {timeout:g} s", hint=hint) from error
-    asks_manager = _asks_manager(max_age, source)
-    complete = completer_for(state, manager) if asks_manager else RemedyCompleter.of_command(source.config)
+        subject = "the manager" if _asks_manager(max_age, source) else "the target"
+        hint = f"check that {subject} is reachable, or raise --timeout"
+        raise DeadlineError(f"query {subject}", f"no response within {timeout:g} s", hint=hint) from error
+    uses_manager = _asks_manager(max_age, source)
+    complete = completer_for(state, manager) if uses_manager else RemedyCompleter.of_command(source.config)
     clusters = [
         replace(cluster, findings=complete.findings(cluster.findings, f"{cluster.namespace}/{cluster.name}"))
         for cluster in clusters
     ]
-    named = [("", each) for each in of_manager]
-    named += [(f"{each.namespace}/{each.name} ", finding) for each in clusters for finding in each.findings]
-    verdict = _VERDICTS[worst_of(finding for _, finding in named)]
+    labelled_findings = [("", finding) for finding in manager_findings]
+    labelled_findings += [
+        (f"{cluster.namespace}/{cluster.name} ", finding)
+        for cluster in clusters
+        for finding in cluster.findings
+    ]
+    verdict = _VERDICTS[worst_of(finding for _, finding in labelled_findings)]
     if not clusters and verdict is not Verdict.CRITICAL:
         hint = "check --cluster, --namespace and --retired, and that the documents exist"
         raise ConfigurationError("check the backups", "no cluster was found", hint=hint)
-    words = _describe_findings(named) if named else _describe_healthy(clusters, now)
+    summary = _describe_findings(labelled_findings) if labelled_findings else _describe_healthy(clusters, now)
     if unchecked:
-        words = f"{words}; not checked: {unchecked}"
+        summary = f"{summary}; not checked: {unchecked}"
         verdict = Verdict.UNKNOWN if verdict is Verdict.OK else verdict
-    return _answer(output, verdict, words, of_manager, clusters)
+    return _answer(output, verdict, summary, manager_findings, clusters)
 
 
 def _asks_manager(max_age: str | None, source: ClusterSelection) -> bool:
-    """A configuration in a variable may be meant for other commands."""
+    """Whether to query the manager rather than the targets.
+
+    `--config` only counts on the command line, because its variable may be meant for other commands.
+    """
     return max_age is None and not source.config_by_hand
 
 
@@ -198,8 +205,9 @@ def _ask(
     *,
     timeout: float,
 ) -> _Response:
-    """Ask the manager, or the targets."""
-    of_manager, unchecked = tuple[Finding, ...](), ""
+    """Query the manager or the targets, depending on the options."""
+    manager_findings: tuple[Finding, ...] = ()
+    unchecked = ""
     if not _asks_manager(max_age, source):
         option = "--config" if max_age is None else "--max-age"
         _refuse(
@@ -217,44 +225,50 @@ def _ask(
         if manager is not None:
             source = _in_context(source, manager, fleet)
         # Another team's removed cluster is not this check's concern.
-        of_manager = tuple(
-            each
-            for each in fleet.findings
-            if each.code is not Code.DOCUMENT_REMOVED or _is_asked(each.subject, source, namespaces)
+        manager_findings = tuple(
+            finding
+            for finding in fleet.findings
+            if finding.code is not Code.DOCUMENT_REMOVED or _is_asked(finding.subject, source, namespaces)
         )
         clusters = [
             _Cluster(
-                namespace=each.namespace,
-                name=each.name,
-                last_backup_time=each.status.last_backup_time,
-                findings=each.findings,
+                namespace=cluster.namespace,
+                name=cluster.name,
+                last_backup_time=cluster.status.last_backup_time,
+                findings=cluster.findings,
             )
-            for each in fleet.clusters
-            if _is_asked(each.place, source, namespaces)
+            for cluster in fleet.clusters
+            if _is_asked(cluster.place, source, namespaces)
         ]
-        doubts = (doubt for place, doubt in fleet.unchecked if _is_asked(place, source, namespaces))
-        unchecked = next(doubts, "")
-    return _Response(of_manager, clusters, unchecked)
+        messages = (message for name, message in fleet.unchecked if _is_asked(name, source, namespaces))
+        unchecked = next(messages, "")
+    return _Response(manager_findings, clusters, unchecked)
 
 
 def _in_context(source: ClusterSelection, manager: ManagerSelection, fleet: Fleet) -> ClusterSelection:
-    """A name alone is one of the context's namespace, unless `default` has or just had such a cluster."""
-    known = {each.place for each in fleet.clusters} | {each.subject for each in fleet.findings}
-    if not source.cluster or "/" in source.cluster or f"default/{source.cluster}" in known:
+    """Prefix a bare cluster name with the namespace of the kubeconfig's context.
+
+    The name is left as it is if `default` has, or recently had, a cluster with that name.
+    """
+    known_names = {cluster.place for cluster in fleet.clusters} | {
+        finding.subject for finding in fleet.findings
+    }
+    if not source.cluster or "/" in source.cluster or f"default/{source.cluster}" in known_names:
         return source
     namespace = load("bao_backup.cli.commands.manager.on_kubernetes").namespace_of_context(manager)
     return dataclasses.replace(source, cluster=f"{namespace or 'default'}/{source.cluster}")
 
 
 def _is_asked(place: str, source: ClusterSelection, namespaces: Sequence[str]) -> bool:
-    named = not source.cluster or place in {source.cluster, f"default/{source.cluster}"}
-    return named and (not namespaces or place.partition("/")[0] in namespaces)
+    """Whether `--cluster` and `--namespace` select this NAMESPACE/NAME."""
+    name_matches = not source.cluster or place in {source.cluster, f"default/{source.cluster}"}
+    return name_matches and (not namespaces or place.partition("/")[0] in namespaces)
 
 
 def _refuse(names: Sequence[str], why: str) -> None:
-    """Refuse these options on the command line. Their variables may be meant for other commands."""
-    given_as = click.get_current_context().get_parameter_source
-    if any(given_as(name) is ParameterSource.COMMANDLINE for name in names):
+    """Raise if any of these options is on the command line. Their variables may be for other commands."""
+    get_source = click.get_current_context().get_parameter_source
+    if any(get_source(name) is ParameterSource.COMMANDLINE for name in names):
         raise ConfigurationError(_USAGE, why, hint="see bao-backup health --help")
 
 
@@ -273,19 +287,24 @@ def _ask_target(
     now: datetime,
     timeout: float,
 ) -> list[_Cluster]:
-    """Only the caller retires a name: whoever writes to the bucket must not silence its watchdog."""
+    """Assess the selected clusters from the listings of their targets.
+
+    Only `retired` can exclude a decommissioned cluster, so that write access to the bucket cannot silence its
+    monitoring.
+    """
     ignored = {name if "/" in name else f"default/{name}" for name in retired}
     started = time.monotonic()
-    asked = {
+    selected = {
         name: watched
         for name, watched in watched_clusters(source).items()
         if name not in ignored and (not namespaces or watched.namespace in namespaces)
     }
-    # A dead target must leave time for the answer.
-    seen = ask_targets(asked, now, round(max(timeout - (time.monotonic() - started), 0) * 0.6, 1))
+    # Use only part of the time, so that there is still a result if a target hangs.
+    remaining = max(timeout - (time.monotonic() - started), 0)
+    listings = ask_targets(selected, now, round(remaining * 0.6, 1))
     clusters = {}
-    for name, watched in asked.items():
-        newest, findings = findings_across(seen[name], watched.spec, max_age, now)
+    for name, watched in selected.items():
+        newest, findings = findings_across(listings[name], watched.spec, max_age, now)
         clusters[name] = _Cluster(
             namespace=watched.namespace,
             name=watched.name,
@@ -293,27 +312,38 @@ def _ask_target(
             findings=findings,
         )
     if source.target is not None and not source.cluster:  # no document says which names are expected
-        listed = {
-            name: (asked[name].targets[PRIMARY].select().store, held.backups)
-            for name, answers in seen.items()
-            if isinstance(held := answers[PRIMARY], SeenTarget)
-        }
-        _explain_ended_names(clusters, listed)
+        primary_listings = {}
+        for name, results in listings.items():
+            primary = results[PRIMARY]
+            if isinstance(primary, SeenTarget):
+                primary_listings[name] = (selected[name].targets[PRIMARY].select().store, primary.backups)
+        _explain_ended_names(clusters, primary_listings)
     return list(clusters.values())
 
 
 def _explain_ended_names(
     clusters: dict[str, _Cluster], listed: Mapping[str, tuple[Store, Sequence[StoredBackup]]]
 ) -> None:
-    """Add to each overdue name how to retire it, and which name its server has now."""
-    late = {
-        name for name, each in clusters.items() if any(f.code is Code.BACKUP_OVERDUE for f in each.findings)
+    """Add a hint on how to retire it to each overdue cluster that has a backup.
+
+    If its cluster id is now backed up under another name, the hint includes that name.
+    """
+    overdue_names = {
+        name
+        for name, cluster in clusters.items()
+        if any(finding.code is Code.BACKUP_OVERDUE for finding in cluster.findings)
     }
-    ended = [name for name in late if clusters[name].last_backup_time]
-    ids = concurrently(lambda name: cluster_id_of(*listed[name]), list(listed)) if ended else {}
-    current = {cluster_id: name for name, cluster_id in ids.items() if cluster_id and name not in late}
-    for name in ended:
-        hint = retirement_hint(name, len(listed[name][1]), current.get(ids[name], ""))
+    stopped_names = [name for name in overdue_names if clusters[name].last_backup_time]
+    cluster_ids = (
+        concurrently(lambda name: cluster_id_of(*listed[name]), list(listed)) if stopped_names else {}
+    )
+    active_name_by_id = {
+        cluster_id: name
+        for name, cluster_id in cluster_ids.items()
+        if cluster_id and name not in overdue_names
+    }
+    for name in stopped_names:
+        hint = retirement_hint(name, len(listed[name][1]), active_name_by_id.get(cluster_ids[name], ""))
         first, *others = clusters[name].findings  # no finding is worse than BackupOverdue
         clusters[name] = replace(
             clusters[name], findings=(replace(first, message=f"{first.message}; {hint}"), *others)
@@ -321,16 +351,18 @@ def _explain_ended_names(
 
 
 def _describe_findings(named: Sequence[tuple[str, Finding]]) -> str:
-    """The worst finding in full, then the codes of a few others."""
-    (cluster, worst), *others = sorted(named, key=lambda each: not each[1].critical)
-    also = [f"{name}{finding.code} {finding.subject}".rstrip() for name, finding in others[:3]]
-    if len(others) > len(also):
-        also.append(f"{len(others) - len(also)} more")
-    return f"{cluster}{worst.code}: {worst.message}" + (f" (also: {', '.join(also)})" if also else "")
+    """Describe the worst finding in full, followed by the codes of up to three others."""
+    (cluster, worst), *others = sorted(named, key=lambda labelled: not labelled[1].critical)
+    other_codes = [f"{name}{finding.code} {finding.subject}".rstrip() for name, finding in others[:3]]
+    if len(others) > len(other_codes):
+        other_codes.append(f"{len(others) - len(other_codes)} more")
+    return f"{cluster}{worst.code}: {worst.message}" + (
+        f" (also: {', '.join(other_codes)})" if other_codes else ""
+    )
 
 
 def _describe_healthy(clusters: Sequence[_Cluster], now: datetime) -> str:
-    times = [each.last_backup_time for each in clusters if each.last_backup_time]
+    times = [cluster.last_backup_time for cluster in clusters if cluster.last_backup_time]
     parts = [f"{count_in_words(len(clusters), 'cluster')} without findings"]
     if times:
         parts.append(f"{'oldest ' if len(times) > 1 else ''}last backup {age_in_words(min(times), now)}")
@@ -346,10 +378,10 @@ def _answer(
     findings: Sequence[Finding] = (),
     clusters: Sequence[_Cluster] = (),
 ) -> int:
-    """Print the answer, and return its exit code, also if nobody reads the output."""
+    """Print the verdict and return its exit code, even if the output pipe is closed."""
     message = one_line(words)
     fields = {"status": verdict.name, "exitCode": verdict.value, "message": message}
-    # For Nagios and its relatives, performance data begin at a bar.
+    # Nagios-compatible systems treat everything after a | as performance data.
     line = f"{verdict.name}: {message.replace('|', '/')}"
     try:
         print_result(output, line, {**fields, "findings": findings, "clusters": clusters})

@@ -1,4 +1,4 @@
-"""Asks the targets of many clusters for `health`, at the same cost for each cluster."""
+"""Lists the targets of many clusters concurrently for `health`, at a constant cost per cluster."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ from bao_backup.flows.verify.sizes import find_wrong_sizes
 from bao_backup.terminal.output import print_message
 from bao_backup.wiring import read_trusted_keys, store_of, trusted_keys_of
 
-#: Requests that are under way to one store.
+#: The maximum number of concurrent requests to one store.
 MAX_REQUESTS = 32
 #: NAMESPACE/NAME of a cluster, and the name of one of its targets.
 Place = tuple[str, str]
@@ -62,25 +62,29 @@ class WatchedCluster(NamedTuple):
 
 
 def watched_clusters(source: ClusterSelection) -> dict[str, WatchedCluster]:
-    """The selected clusters by NAMESPACE/NAME. Each document is parsed once."""
+    """Return the selected clusters by NAMESPACE/NAME. Each document is parsed once."""
     check_together(source)
     if source.config is None or source.target is not None:
-        found = [_without_document(selected) for selected in select_every_cluster(source)]
+        clusters = [_without_document(selected) for selected in select_every_cluster(source)]
     else:
-        found, stores = [], _Stores(source)
+        clusters = []
+        stores = _Stores(source)
         secrets = secrets_beside(source.config, source.secrets)
-        for opening in open_documents(source.config, source.cluster):
-            with opening as whole:
-                document = document_at(whole, source.target_name)
-                first, spec = settings_from_document(document, secrets), document.spec.backup
-                targets = {PRIMARY: stores.watch(first)}
+        for document_context in open_documents(source.config, source.cluster):
+            with document_context as full_document:
+                document = document_at(full_document, source.target_name)
+                settings = settings_from_document(document, secrets)
+                spec = document.spec.backup
+                targets = {PRIMARY: stores.watch(settings)}
                 if spec is not None and source.target_name:
                     spec = spec.at(PRIMARY)
                 for secondary in spec.secondaries if spec else ():
-                    there = settings_from_document(document_at(whole, secondary.name), secrets)
-                    targets[secondary.name] = stores.watch(there)
-            found.append(WatchedCluster(first.namespace, first.name, spec, targets))
-    return {f"{cluster.namespace}/{cluster.name}": cluster for cluster in found}
+                    secondary_settings = settings_from_document(
+                        document_at(full_document, secondary.name), secrets
+                    )
+                    targets[secondary.name] = stores.watch(secondary_settings)
+            clusters.append(WatchedCluster(settings.namespace, settings.name, spec, targets))
+    return {f"{cluster.namespace}/{cluster.name}": cluster for cluster in clusters}
 
 
 def _without_document(selected: SelectedBackups) -> WatchedCluster:
@@ -89,7 +93,7 @@ def _without_document(selected: SelectedBackups) -> WatchedCluster:
 
 
 class _Stores:
-    """Opens each store once, however many clusters use it, and only in the thread that asks it."""
+    """Opens each store once, however many clusters use it, lazily in the thread that queries it."""
 
     def __init__(self, source: ClusterSelection) -> None:
         self._trusted = trusted_keys_of(read_trusted_keys(source.trusted_keys))
@@ -97,6 +101,7 @@ class _Stores:
         self._opened: dict[bytes, OpenTarget] = {}
 
     def watch(self, settings: RunSettings) -> WatchedTarget:
+        """Register a target without opening its store. Prints each store's warnings once."""
         store_id = msgspec.json.encode((settings.target, settings.credentials))
         if store_id not in self._locks:
             self._locks[store_id] = threading.Lock()
@@ -116,47 +121,43 @@ class _Stores:
 def ask_targets(
     clusters: Mapping[str, WatchedCluster], now: datetime, seconds: float
 ) -> dict[str, dict[str, Answer]]:
-    """What each target of each cluster holds, or why it did not answer.
+    """Return the contents of each target, or its error, by cluster and target name.
 
-    One of a cluster's several targets counts as silent after `seconds`. For a cluster's only target, the
-    wait has no limit.
+    `timeout` only applies to clusters with several targets. A cluster's only target has no time limit.
     """
 
-    def look(target: WatchedTarget) -> SeenTarget:
-        there = target.select()
-        backups = there.backups()
-        newest, refused = find_newest(there.store, backups, there.trusted, now)
-        fork, loss = describe_fork(there.store, backups), describe_loss(there.store, backups)
-        return SeenTarget(backups, newest, refused, fork=fork, loss=loss, signed=bool(there.trusted))
+    def list_target(target: WatchedTarget) -> SeenTarget:
+        selected = target.select()
+        backups = selected.backups()
+        newest, rejections = find_newest(selected.store, backups, selected.trusted, now)
+        fork = describe_fork(selected.store, backups)
+        loss = describe_loss(selected.store, backups)
+        return SeenTarget(backups, newest, rejections, fork=fork, loss=loss, signed=bool(selected.trusted))
 
-    def compare(target: WatchedTarget, seen: SeenTarget, doubtful: list[StoredBackup]) -> SeenTarget:
-        return seen._replace(wrong_sizes=find_wrong_sizes(target.select().store, doubtful))
+    def check_sizes(target: WatchedTarget, listing: SeenTarget, suspects: list[StoredBackup]) -> SeenTarget:
+        return listing._replace(wrong_sizes=find_wrong_sizes(target.select().store, suspects))
 
-    listed = _ask_all(
-        clusters,
-        {
-            (cluster, name): partial(look, target)
-            for cluster, watched in clusters.items()
-            for name, target in watched.targets.items()
-        },
-        seconds,
-    )
-    seen = {
-        cluster: {name: listed[cluster, name] for name in clusters[cluster].targets} for cluster in clusters
+    list_queries: dict[Place, Callable[[], SeenTarget]] = {
+        (cluster, name): partial(list_target, target)
+        for cluster, watched in clusters.items()
+        for name, target in watched.targets.items()
     }
-    comparisons: dict[Place, Callable[[], SeenTarget]] = {}
-    for cluster, answers in seen.items():
-        answered = {name: answer for name, answer in answers.items() if isinstance(answer, SeenTarget)}
-        for name, doubtful in of_doubtful_size(
-            {name: held.backups for name, held in answered.items()}
-        ).items():
-            comparisons[cluster, name] = partial(
-                compare, clusters[cluster].targets[name], answered[name], doubtful
-            )
-    # A silent target has used up the time for the listings.
-    for (cluster, name), answer in _ask_all(clusters, comparisons, seconds / 3).items():
-        seen[cluster][name] = answer
-    return seen
+    listings = _ask_all(clusters, list_queries, seconds)
+    results_by_cluster = {
+        cluster: {name: listings[cluster, name] for name in clusters[cluster].targets} for cluster in clusters
+    }
+
+    size_queries: dict[Place, Callable[[], SeenTarget]] = {}
+    for cluster, results in results_by_cluster.items():
+        reachable = {name: result for name, result in results.items() if isinstance(result, SeenTarget)}
+        mismatches = of_doubtful_size({name: listing.backups for name, listing in reachable.items()})
+        for name, suspects in mismatches.items():
+            target = clusters[cluster].targets[name]
+            size_queries[cluster, name] = partial(check_sizes, target, reachable[name], suspects)
+    # These get their own timeout, because a hanging target uses up that of the listings.
+    for (cluster, name), result in _ask_all(clusters, size_queries, seconds / 3).items():
+        results_by_cluster[cluster][name] = result
+    return results_by_cluster
 
 
 def _ask_all(
@@ -164,39 +165,45 @@ def _ask_all(
     questions: Mapping[Place, Callable[[], SeenTarget]],
     seconds: float,
 ) -> dict[Place, Answer]:
-    """Each store has threads of its own, so one that hangs delays no other."""
-    answers: dict[Place, Answer] = {}
+    """Run the queries concurrently, and return each one's result, error or timeout error.
+
+    Each store has its own threads, so one that hangs delays no other. A cluster's only target has no time
+    limit.
+    """
+    results: dict[Place, Answer] = {}
     queues: dict[tuple[bytes, bool], deque[Place]] = {}
     for cluster, name in questions:
         targets = clusters[cluster].targets
-        queues.setdefault((targets[name].store_id, len(targets) == 1), deque()).append((cluster, name))
+        is_only_target = len(targets) == 1
+        queues.setdefault((targets[name].store_id, is_only_target), deque()).append((cluster, name))
 
-    def work(queue: deque[Place]) -> None:
+    def drain_queue(queue: deque[Place]) -> None:
         while True:
             try:
-                place = queue.popleft()
+                key = queue.popleft()
             except IndexError:
                 return
             try:
-                answers[place] = questions[place]()
+                results[key] = questions[key]()
             except BaoBackupError as error:
-                answers[place] = error
+                results[key] = error
 
-    until = time.monotonic() + seconds
+    deadline = time.monotonic() + seconds
     calls = [
-        (Call(partial(work, queue)), queue, is_only_target)
+        (Call(partial(drain_queue, queue)), queue, is_only_target)
         for (_, is_only_target), queue in queues.items()
         for _ in range(min(len(queue), MAX_REQUESTS))
     ]
     for call, queue, is_only_target in calls:
         while is_only_target and not call.has_ended():
             pass
-        if call.has_ended(max(until - time.monotonic(), 0)):
+        if call.has_ended(max(deadline - time.monotonic(), 0)):
             call.raise_its_error()
         else:
             queue.clear()
-    why, hint = f"no response within {seconds:g} s", "check the store, or raise --timeout"
+    why = f"no response within {seconds:g} s"
+    hint = "check the store, or raise --timeout"
     return {
-        place: answers.get(place) or StorageUnreachableError(f"list the target {place[1]}", why, hint=hint)
-        for place in questions
+        key: results.get(key) or StorageUnreachableError(f"list the target {key[1]}", why, hint=hint)
+        for key in questions
     }

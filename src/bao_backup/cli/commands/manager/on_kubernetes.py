@@ -1,4 +1,4 @@
-"""`trigger` and `status` on Kubernetes. They only use the API server."""
+"""The Kubernetes side of `trigger`, `status` and `health`. It only uses the API server."""
 
 from __future__ import annotations
 
@@ -59,59 +59,65 @@ from bao_backup.terminal.output import print_message
 T = TypeVar("T")
 
 WAIT_STEP = 1.0
-#: A manager that works reacts to a request within so many seconds.
+#: A working manager reacts to a request within this many seconds.
 UNSEEN_SECONDS = 10.0
-#: Seconds between the heartbeats of a gate, and for its last writes.
-HEARTBEAT_EVERY, GOODBYE_SECONDS = 2.0, 5.0
+#: Seconds between the heartbeats of a gate.
+HEARTBEAT_EVERY = 2.0
+#: The timeout for a gate's final writes, in seconds.
+GOODBYE_SECONDS = 5.0
 
 
-def clusters(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedCluster]:
-    """The clusters of these namespaces, or of all, sorted by namespace and name."""
+def fetch_clusters(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedCluster]:
+    """List the clusters in `namespaces` (empty: all), sorted by namespace and name."""
 
-    async def ask(api: KubernetesApi) -> list[CachedCluster]:
-        found = [each for namespace in namespaces or ("",) for each in await list_clusters(api, namespace)]
-        return sorted(found, key=lambda each: (each.namespace, each.name))
+    async def query(api: KubernetesApi) -> list[CachedCluster]:
+        listed: list[CachedCluster] = []
+        for namespace in namespaces or ("",):
+            listed += await list_clusters(api, namespace)
+        return sorted(listed, key=lambda cluster: (cluster.namespace, cluster.name))
 
-    return with_api(manager, ask)
+    return with_api(manager, query)
 
 
 def namespace_of_context(manager: ManagerSelection) -> str:
-    """The namespace that kubectl would use. Empty if none is set."""
+    """Return the namespace that kubectl would use, or "" if none is set."""
 
-    async def ask(api: KubernetesApi) -> str:
+    async def query(api: KubernetesApi) -> str:
         return api.namespace
 
-    return with_api(manager, ask)
+    return with_api(manager, query)
 
 
-def restores(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedRestore]:
-    """The restores of these namespaces, or of all, the oldest first. Empty without the right to list them."""
+def fetch_restores(manager: ManagerSelection, namespaces: Sequence[str]) -> list[CachedRestore]:
+    """List the restores in `namespaces` (empty: all), oldest first. Empty without permission or CRD."""
 
-    async def ask(api: KubernetesApi) -> list[CachedRestore]:
-        found = [each for namespace in namespaces or ("",) for each in await list_restores(api, namespace)]
-        return sorted(found, key=lambda each: (each.created, each.namespace, each.name))
+    async def query(api: KubernetesApi) -> list[CachedRestore]:
+        listed: list[CachedRestore] = []
+        for namespace in namespaces or ("",):
+            listed += await list_restores(api, namespace)
+        return sorted(listed, key=lambda restore: (restore.created, restore.namespace, restore.name))
 
     with suppress(KubernetesDeniedError, KubernetesMissingError):  # the clusters are useful on their own
-        return with_api(manager, ask)
+        return with_api(manager, query)
     return []
 
 
-def events(manager: ManagerSelection, known: CachedCluster, most: int) -> list[EventRow]:
-    """The newest events of the cluster, oldest first."""
+def fetch_events(manager: ManagerSelection, known: CachedCluster, most: int) -> list[EventRow]:
+    """List the cluster's newest `limit` events, oldest first."""
 
-    async def ask(api: KubernetesApi) -> list[EventRow]:
+    async def query(api: KubernetesApi) -> list[EventRow]:
         selector = f"involvedObject.uid={known.uid}"
-        found = [body async for body in api.list(EVENTS, known.namespace, fieldSelector=selector)]
-        return [_describe(body) for body in sorted(found, key=_order)[-most:]]
+        bodies = [body async for body in api.list(EVENTS, known.namespace, fieldSelector=selector)]
+        return [_describe(body) for body in sorted(bodies, key=_order)[-most:]]
 
-    return with_api(manager, ask)
+    return with_api(manager, query)
 
 
 def require_manager(manager: ManagerSelection, cluster: CachedCluster, doing: str) -> None:
-    """Raise if the cluster's manager is uninstalled or lacks its Role, and warn of its other findings.
+    """Raise if the cluster's manager is uninstalled or has no Role, and warn about its other findings.
 
-    A manager that is down comes back by itself. In these two cases the work would start whenever somebody
-    repairs the installation, which may be hours later.
+    A manager that is merely down recovers by itself. In these two cases, the work would start whenever
+    someone repairs the installation, which may be hours later.
     """
     now = datetime.now(UTC)
     fleet = with_api(manager, lambda api: read_manager_of(api, cluster, now, manager.helm_options))
@@ -122,27 +128,27 @@ def require_manager(manager: ManagerSelection, cluster: CachedCluster, doing: st
             raise ConfigurationError(doing, finding.message, hint=f"nothing was changed; {finding.remedy}")
         print_message(f"warning: {finding.code}: {finding.message}; {finding.remedy}")
     if not cluster.read_status().observed_generation:
-        for _, doubt in fleet.unchecked:
-            print_message(f"not checked: {doubt}")
+        for _, message in fleet.unchecked:
+            print_message(f"not checked: {message}")
 
 
 async def _why_not_started(api: KubernetesApi, cluster: CachedCluster, helm_options: Sequence[str]) -> str:
-    """What is known about a manager that does not react, with the remedy."""
+    """Return the likely reason why the manager does not react, with its remedy."""
     fleet = await read_manager_of(api, cluster, datetime.now(UTC), helm_options)
-    known = [f"{finding.message}; {finding.remedy}" for finding in fleet.findings]
-    known += [f"not checked: {doubt}" for _, doubt in fleet.unchecked]
-    return known[0] if known else f"a manager is running: check its log; {ROLE_REMEDY}"
+    explanations = [f"{finding.message}; {finding.remedy}" for finding in fleet.findings]
+    explanations += [f"not checked: {message}" for _, message in fleet.unchecked]
+    return explanations[0] if explanations else f"a manager is running: check its log; {ROLE_REMEDY}"
 
 
 def trigger(
     manager: ManagerSelection, cluster: str, printer: RequestPrinter, *, timeout: float | None
 ) -> int:
-    """Request a backup by the annotation. With a timeout, wait for the end of the run.
+    """Request a backup through the cluster's annotation. With a timeout, wait for the run to finish.
 
     Returns the exit code: 0 without a timeout, else that of the run.
     """
 
-    async def ask(api: KubernetesApi) -> int:
+    async def request_backup(api: KubernetesApi) -> int:
         try:
             request = _Request(api, await find_named(api, cluster, print_message), printer, manager)
         except KubernetesMissingError as error:
@@ -151,11 +157,11 @@ def trigger(
         await request.make("the manager will start it")
         return 0 if timeout is None else await request.wait(timeout)
 
-    return with_api(manager, ask)
+    return with_api(manager, request_backup)
 
 
 class _Request:
-    """A request for a backup of this cluster. A gate keeps its request alive by a heartbeat."""
+    """A request for a backup of one cluster. A gate keeps its request alive with a heartbeat."""
 
     def __init__(
         self, api: KubernetesApi, cluster: CachedCluster, printer: RequestPrinter, manager: ManagerSelection
@@ -168,25 +174,27 @@ class _Request:
         self._run: Attempt | None = None
         self._why = ""
         self._requested_at = time.monotonic()
-        #: Why no manager reacts. Empty until that was looked up.
+        #: Why no manager reacts. Empty until it has been diagnosed.
         self._unseen = ""
 
     async def make(self, then: str) -> None:
-        """Write a new request."""
+        """Write a new request to the cluster's annotation, and print it with `note`."""
         value = request_for(self._printer.trigger, datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ"))
-        self._value, self._run = value + (WITH_GATE if self._printer.is_gate else ""), None
+        self._value = value + (WITH_GATE if self._printer.is_gate else "")
+        self._run = None
         await self._annotate({TRIGGER: self._value})
         self._printer.requested(self._value, then)
 
     async def wait(self, seconds: float) -> int:
-        """Wait for the end of its run, and return the exit code."""
+        """Wait for the request's run to finish, and return the exit code."""
         heartbeat = asyncio.create_task(self._beat()) if self._printer.is_gate else None
-        end, code = time.monotonic() + seconds, None
+        deadline = time.monotonic() + seconds
+        exit_code = None
         try:
-            while time.monotonic() < end:
-                with suppress(KubernetesUnreachableError):  # the manager goes on anyway
-                    if (code := await self._follow()) is not None:
-                        return code
+            while time.monotonic() < deadline:
+                with suppress(KubernetesUnreachableError):  # the manager continues regardless
+                    if (exit_code := await self._follow()) is not None:
+                        return exit_code
                 if heartbeat is not None and heartbeat.done():
                     heartbeat.result()
                 await asyncio.sleep(WAIT_STEP)
@@ -195,15 +203,18 @@ class _Request:
             if heartbeat is not None:
                 heartbeat.cancel()
                 await asyncio.gather(heartbeat, return_exceptions=True)
-                await self._end_gate(answered=code is not None)
+                await self._end_gate(answered=exit_code is not None)
 
     async def _follow(self) -> int | None:
         """Read the status once. Returns the exit code if the run has ended."""
-        request, printer = self._value, self._printer
-        known = self._cluster = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
-        status = known.read_status()
-        state, run = follow_request(request, self._run, status, known.trigger)
-        self._run, waiting = run, status.waiting
+        request = self._value
+        printer = self._printer
+        cluster = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
+        self._cluster = cluster
+        status = cluster.read_status()
+        state, run = follow_request(request, self._run, status, cluster.trigger)
+        self._run = run
+        waiting = status.waiting
         self._why = f"{waiting.reason}: {waiting.message}" if waiting else ""
         if run is not None and state is RequestState.SUCCEEDED:
             check_class(request, run.trigger)
@@ -220,50 +231,51 @@ class _Request:
             self._why = f"{pending.reason}: {pending.message}"
             printer.waiting(request, pending)
         elif printer.is_gate:
-            self._why = await describe_run(self._api, known.namespace, run.name)
+            self._why = await describe_run(self._api, cluster.namespace, run.name)
             printer.running(request, run.name, self._why)
         return None
 
     async def _why_unseen(self) -> str:
-        """Look up and print, once, why no manager reacts."""
+        """Return why no manager reacts. Once a reaction is overdue, this is diagnosed and printed once."""
         if not self._unseen and time.monotonic() - self._requested_at > UNSEEN_SECONDS:
             self._unseen = await _why_not_started(self._api, self._cluster, self._manager.helm_options)
             print_message(f"no manager has started {self._value} yet: {self._unseen}")
         return self._unseen or "check that a manager is running"
 
     async def _beat(self) -> None:
-        for number in count():
+        for sequence in count():
             try:
-                await self._annotate({GATE: f"{self._value} {number}"})
+                await self._annotate({GATE: f"{self._value} {sequence}"})
             except KubernetesError as error:
                 if not error.transient:
                     raise
             await asyncio.sleep(HEARTBEAT_EVERY)
 
     async def _end_gate(self, *, answered: bool) -> None:
-        """Tell the manager at once. If that fails, it misses the heartbeat."""
+        """Signal that the gate has ended. If this fails, the manager notices the missing heartbeat."""
         with suppress(KubernetesError, TimeoutError):
             async with asyncio.timeout(GOODBYE_SECONDS):
                 await self._annotate({GATE: None if answered else f"{self._value} {GATE_ENDED}"})
-                # A manager of an earlier release knows no gates.
-                known = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
-                if known.trigger == self._value:
-                    await self._annotate({TRIGGER: None}, resourceVersion=known.version)
+                # Also withdraw the request, because managers of earlier releases do not support gates.
+                cluster = await find_cluster(self._api, self._cluster.namespace, self._cluster.name)
+                if cluster.trigger == self._value:
+                    await self._annotate({TRIGGER: None}, resourceVersion=cluster.version)
 
     async def _annotate(self, annotations: Json, **conditions: str) -> None:
-        cluster, change = self._cluster, {"metadata": {"annotations": annotations, **conditions}}
-        await self._api.patch(cluster.kind, cluster.namespace, cluster.name, change)
+        cluster = self._cluster
+        patch = {"metadata": {"annotations": annotations, **conditions}}
+        await self._api.patch(cluster.kind, cluster.namespace, cluster.name, patch)
 
 
 def exit_code_of(reason: str) -> int:
-    """The exit code of the error type or the Kubernetes failure with this reason. Otherwise 8."""
+    """Return the exit code of the Kubernetes failure or error type with this reason, or 8 if unknown."""
     if reason in REASONS:
         return REASONS[reason].exit_code
     return error_type_of(reason).exit_code
 
 
 def _order(event: Json) -> tuple[str, int, str]:
-    """Times are of whole seconds. Within a second, versions give the order."""
+    """Return a key that sorts events by time, and by resource version within the same second."""
     version = event["metadata"].get("resourceVersion", "")
     return _moment(event), len(version), version
 
@@ -279,7 +291,7 @@ def _describe(body: Json) -> EventRow:
 
 
 def with_api(manager: ManagerSelection, ask: Callable[[KubernetesApi], Awaitable[T]]) -> T:
-    """Call `ask` with a client of the selected API server, and return its result."""
+    """Call `operation` with a client for the selected API server, and return its result."""
     # A login program may prompt, so the whole command shares its credentials.
     context = click.get_current_context(silent=True)
     logins = context.meta.setdefault("bao_backup.logins", {}) if context else {}

@@ -1,6 +1,6 @@
 """`bao-backup status`: the state of all clusters, from the embedded manager's database or from Kubernetes.
 
-Shows a command's answer again and again, for `--watch`.
+With `--watch`, the output is refreshed until Ctrl-C.
 """
 
 from __future__ import annotations
@@ -65,6 +65,11 @@ class ClusterView(NamedTuple):
     lock: OperationLock | None
     events: list[EventRow]
 
+    @property
+    def key(self) -> tuple[str, str]:
+        """The namespace and the name."""
+        return self.namespace, self.name
+
 
 class SeenRestore(Value, frozen=True, kw_only=True, omit_defaults=False):
     """The state of one restore on Kubernetes."""
@@ -77,7 +82,7 @@ class SeenRestore(Value, frozen=True, kw_only=True, omit_defaults=False):
 
 
 class _Report(NamedTuple):
-    """All that one look at a manager shows."""
+    """The result of one query of a manager."""
 
     clusters: list[ClusterView]
     fleet: Fleet
@@ -87,12 +92,12 @@ class _Report(NamedTuple):
     running: bool | None = None
 
     def findings(self) -> dict[tuple[str, str], tuple[Finding, ...]]:
-        """The findings of each cluster that has a document, by namespace and name."""
-        return {(each.namespace, each.name): each.findings for each in self.fleet.clusters}
+        """Return the findings of each cluster that has a document, by namespace and name."""
+        return {(cluster.namespace, cluster.name): cluster.findings for cluster in self.fleet.clusters}
 
     def unchecked(self) -> list[str]:
-        """What is unknown about the managers, each thing once."""
-        return list(dict.fromkeys(doubt for _, doubt in self.fleet.unchecked))
+        """Return the distinct messages about what could not be checked."""
+        return list(dict.fromkeys(message for _, message in self.fleet.unchecked))
 
 
 @click.command("status", epilog=EPILOG)
@@ -127,69 +132,85 @@ def status_command(
     Problems do not change the exit code. For monitoring, use `bao-backup health`.
     """
 
-    def look() -> _Report:
+    def read_report() -> _Report:
         if manager is not None:
             clusters = _seen_on_kubernetes(manager, namespaces, events or 0)
             fleet = kubernetes_fleet(manager, namespaces)
             return _Report(clusters, fleet, _restores_on_kubernetes(manager, namespaces, fleet.at))
         with closing(open_state(state)) as database:
-            clusters, complaints = _seen_here(database, namespaces, events or 0), database.complaints()
-        return _Report(clusters, local_fleet(state, namespaces), [], complaints, manager_runs(state))
+            clusters = _seen_here(database, namespaces, events or 0)
+            file_errors = database.complaints()
+        return _Report(clusters, local_fleet(state, namespaces), [], file_errors, manager_runs(state))
 
     show = partial(_print_json if output == "json" else _print_tables, complete=completer_for(state, manager))
     if watch:
         redraw = output != "json" and terminal_width() is not None
-        keep_showing(look, show, _substance, every=2.0 if manager is None else 5.0, redraw=redraw)
+        keep_showing(read_report, show, _substance, every=2.0 if manager is None else 5.0, redraw=redraw)
     else:
-        show(look())
+        show(read_report())
 
 
 def _substance(report: _Report) -> object:
-    """What a report says, without the times that only tell when somebody looked."""
-    findings = (("", report.fleet.findings), *report.findings().items())
-    told = [(whose, each.code, each.severity, each.message) for whose, some in findings for each in some]
-    return report.clusters, report.restores, told, report.fleet.unchecked
+    """Return what `--watch` compares to detect a change: the report without query-dependent times."""
+    findings_by_owner = (("", report.fleet.findings), *report.findings().items())
+    finding_keys = [
+        (owner, finding.code, finding.severity, finding.message)
+        for owner, findings in findings_by_owner
+        for finding in findings
+    ]
+    return report.clusters, report.restores, finding_keys, report.fleet.unchecked
 
 
 def _print_json(report: _Report, complete: RemedyCompleter) -> None:
-    on_kubernetes = {"restores": report.restores, "notChecked": report.unchecked()}
-    about = on_kubernetes if report.running is None else {"managerRuns": report.running}
-    findings = {place: complete.findings(some, "/".join(place)) for place, some in report.findings().items()}
-    clusters = [_as_json(each, findings.get(each[:2], ())) for each in report.clusters]
+    kubernetes_fields = {"restores": report.restores, "notChecked": report.unchecked()}
+    manager_fields = kubernetes_fields if report.running is None else {"managerRuns": report.running}
+    findings = {
+        key: complete.findings(cluster_findings, "/".join(key))
+        for key, cluster_findings in report.findings().items()
+    }
+    clusters = [_as_json(cluster, findings.get(cluster.key, ())) for cluster in report.clusters]
     print_json(
-        {**about, "complaints": report.complaints, "findings": report.fleet.findings, "clusters": clusters}
+        {
+            **manager_fields,
+            "complaints": report.complaints,
+            "findings": report.fleet.findings,
+            "clusters": clusters,
+        }
     )
 
 
 def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
-    findings, now = report.findings(), report.fleet.at
+    findings = report.findings()
+    now = report.fleet.at
     columns = ("CLUSTER", "STATE", "LAST BACKUP", "SIZE", "FAILURES", "NEXT", "WHY")
-    rows = (_row(each, findings.get(each[:2], ()), report.fleet) for each in report.clusters)
+    rows = (_row(cluster, findings.get(cluster.key, ()), report.fleet) for cluster in report.clusters)
     print_table(columns, rows, right=("SIZE", "FAILURES"), text="WHY", optional=("SIZE", "FAILURES"))
     if not report.clusters and report.running is None:
         click.echo("no clusters found; kubectl get baoc -A lists those of all namespaces", err=True)
     targets = [
-        (f"{each.namespace}/{each.name}", *_target_row(target, now))
-        for each in report.clusters
-        for target in targets_of(each.status, findings.get(each[:2], ()))
+        (f"{cluster.namespace}/{cluster.name}", *_target_row(target, now))
+        for cluster in report.clusters
+        for target in targets_of(cluster.status, findings.get(cluster.key, ()))
     ]
     if targets:
         click.echo()
-        heads = ("CLUSTER", "TARGET", "LAST BACKUP", "LAST COPY", "LAST SCRUB", "FINDINGS")
-        print_table(heads, targets, text="FINDINGS", optional=("LAST SCRUB",))
+        target_columns = ("CLUSTER", "TARGET", "LAST BACKUP", "LAST COPY", "LAST SCRUB", "FINDINGS")
+        print_table(target_columns, targets, text="FINDINGS", optional=("LAST SCRUB",))
     if report.restores:
         click.echo()
-        names = ("RESTORE", "CLUSTER", "PHASE", "REQUESTED", "BACKUP", "WHY")
-        restores = (_restore_row(each, now) for each in report.restores)
-        print_table(names, restores, text="WHY", optional=("REQUESTED",))
-    for each in report.clusters:
-        for event in each.events:
+        restore_columns = ("RESTORE", "CLUSTER", "PHASE", "REQUESTED", "BACKUP", "WHY")
+        restores = (_restore_row(restore, now) for restore in report.restores)
+        print_table(restore_columns, restores, text="WHY", optional=("REQUESTED",))
+    for cluster in report.clusters:
+        for event in cluster.events:
             mark = "!" if event.warning else " "
-            click.echo(f"{mark} {event.time} {each.namespace}/{each.name} {event.reason}: {event.message}")
+            click.echo(
+                f"{mark} {event.time} {cluster.namespace}/{cluster.name} {event.reason}: {event.message}"
+            )
     for line in _remedy_lines(findings, complete):
         click.echo(line)
-    for doubt in report.unchecked():
-        click.echo(f"not checked: {doubt}")
+    for message in report.unchecked():
+        click.echo(f"not checked: {message}")
     for finding in report.fleet.findings:
         click.echo(f"! {finding.code}: {finding.message}; {finding.remedy}", err=True)
 
@@ -197,11 +218,11 @@ def _print_tables(report: _Report, complete: RemedyCompleter) -> None:
 def _remedy_lines(
     findings: dict[tuple[str, str], tuple[Finding, ...]], complete: RemedyCompleter
 ) -> list[str]:
-    """Each remedy once. Its commands name their cluster, unless many clusters need it."""
+    """Return the distinct remedy lines. Their commands name the cluster, unless many clusters need them."""
     needed_by: dict[tuple[str, str], list[str]] = {}
-    for place, some in findings.items():
-        for finding in some:
-            needed_by.setdefault((finding.code, finding.remedy), []).append("/".join(place))
+    for key, cluster_findings in findings.items():
+        for finding in cluster_findings:
+            needed_by.setdefault((finding.code, finding.remedy), []).append("/".join(key))
     lines = (
         f"-> {code}: {complete(remedy, cluster)}"
         for (code, remedy), clusters in needed_by.items()
@@ -229,46 +250,46 @@ def _seen_here(database: Database, namespaces: tuple[str, ...], most: int) -> li
 def _seen_on_kubernetes(
     manager: ManagerSelection, namespaces: tuple[str, ...], most: int
 ) -> list[ClusterView]:
-    there = load("bao_backup.cli.commands.manager.on_kubernetes")
+    on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
     return [
         ClusterView(
-            known.namespace,
-            known.name,
+            cached.namespace,
+            cached.name,
             ClusterState.CONFIGURED,
-            known.read_status(),
-            known.read_lock(),
-            there.events(manager, known, most) if most else [],
+            cached.read_status(),
+            cached.read_lock(),
+            on_kubernetes.fetch_events(manager, cached, most) if most else [],
         )
-        for known in there.clusters(manager, namespaces)
+        for cached in on_kubernetes.fetch_clusters(manager, namespaces)
     ]
 
 
 def _restores_on_kubernetes(
     manager: ManagerSelection, namespaces: tuple[str, ...], now: datetime
 ) -> list[SeenRestore]:
-    """Restores that are unfinished or ended recently."""
-    there = load("bao_backup.cli.commands.manager.on_kubernetes")
-    seen = [
+    """Read the restores that are unfinished or ended recently."""
+    on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
+    restores = [
         SeenRestore(
-            namespace=known.namespace,
-            name=known.name,
-            cluster=known.cluster,
-            created=known.created,
-            status=known.read_status(),
+            namespace=cached.namespace,
+            name=cached.name,
+            cluster=cached.cluster,
+            created=cached.created,
+            status=cached.read_status(),
         )
-        for known in there.restores(manager, namespaces)
+        for cached in on_kubernetes.fetch_restores(manager, namespaces)
     ]
-    return [each for each in seen if now - (each.status.completion_time or now) < LATELY]
+    return [restore for restore in restores if now - (restore.status.completion_time or now) < LATELY]
 
 
 def _target_row(target: TargetState, now: datetime) -> tuple[str, ...]:
     work = target.work
-    times = (
-        target.backed_up,
-        *(each.last_success_time if each else None for each in (work.copy, work.scrub)),
+    last_copy = work.copy.last_success_time if work.copy else None
+    last_scrub = work.scrub.last_success_time if work.scrub else None
+    ages = (
+        age_in_words(moment, now) if moment else "-" for moment in (target.backed_up, last_copy, last_scrub)
     )
-    ages = (age_in_words(each, now) if each else "-" for each in times)
-    return work.name, *ages, ", ".join(each.code for each in target.findings)
+    return work.name, *ages, ", ".join(finding.code for finding in target.findings)
 
 
 def _restore_row(seen: SeenRestore, now: datetime) -> tuple[str, ...]:
@@ -296,7 +317,7 @@ def _as_json(seen: ClusterView, findings: tuple[Finding, ...]) -> dict[str, Any]
 
 
 def _without_remedy(finding: Finding) -> str:
-    """The finding's message without the hint at its end, if the remedy below the table repeats that hint."""
+    """Return the finding's message without its trailing hint, if the remedy repeats that hint."""
     clauses = finding.message.split("; ")
     for count in range(1, len(clauses)):
         if finding.remedy.startswith("; ".join(clauses[count:])):
@@ -305,7 +326,8 @@ def _without_remedy(finding: Finding) -> str:
 
 
 def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple[str, ...]:
-    status, last = row.status, row.status.last_successful_backup
+    status = row.status
+    last_backup = status.last_successful_backup
     state = state_of(status, findings, fleet.findings)
     if row.state is ClusterState.LEAVING and state != "Running":
         state = "Removed"
@@ -319,19 +341,23 @@ def _row(row: ClusterView, findings: tuple[Finding, ...], fleet: Fleet) -> tuple
         "Unknown": "the manager has no Role in its namespace" if unmanaged else "",
         "Waiting": "for the first scheduled backup; `list` also shows manual backups",
     }.get(state, "")
-    why = [f"{each.code}: {_without_remedy(each)}" for each in findings]
-    if activity and not any(activity in f"{each.code}: {each.message}" for each in findings):
+    why = [f"{finding.code}: {_without_remedy(finding)}" for finding in findings]
+    if activity and not any(activity in f"{finding.code}: {finding.message}" for finding in findings):
         why.insert(0, activity)
     if pending := pending_pods(status):
         why.insert(0, f"{pending.reason}: {pending.message}")
-    # The document allows these on purpose, so they are no findings.
-    unverified = filter(None, map(status.condition, ("StoreVerified", "ServerVerified")))
-    why += [each.message.partition(" (")[0] for each in unverified if each.status == "False"]
+    # The document allows these on purpose, so they are not findings.
+    verification_conditions = filter(None, map(status.condition, ("StoreVerified", "ServerVerified")))
+    why += [
+        condition.message.partition(" (")[0]
+        for condition in verification_conditions
+        if condition.status == "False"
+    ]
     return (
         f"{row.namespace}/{row.name}",
         state,
-        age_in_words(last.time, fleet.at) if last else "never",
-        size_in_words(last.size) if last else "-",
+        age_in_words(last_backup.time, fleet.at) if last_backup else "never",
+        size_in_words(last_backup.size) if last_backup else "-",
         str(status.consecutive_failures),
         age_in_words(status.next_scheduled_backup, fleet.at),
         "; ".join(why),
@@ -346,25 +372,26 @@ def keep_showing(
     every: float,
     redraw: bool,
 ) -> None:
-    """Look every few seconds, until Ctrl-C. Only an error of the first look is raised; later ones are shown.
+    """Call `fetch` every `interval` seconds and show the result, until Ctrl-C.
 
-    With `redraw`, each answer replaces the screen. Otherwise it is shown if its `substance` has changed.
+    With `redraw`, each result replaces the screen. Otherwise it is only shown if its `change_key` differs. An
+    error of the first call is raised; later ones are printed.
     """
-    answer: T | BaoBackupError = look()
-    shown: object = None
+    result: T | BaoBackupError = look()
+    previous_key: object = None
     with suppress(KeyboardInterrupt):
         while True:
-            said = answer.message if isinstance(answer, BaoBackupError) else substance(answer)
+            key = result.message if isinstance(result, BaoBackupError) else substance(result)
             if redraw:
                 click.clear()
-            if redraw or said != shown:
-                if isinstance(answer, BaoBackupError):
-                    print_error(answer)
+            if redraw or key != previous_key:
+                if isinstance(result, BaoBackupError):
+                    print_error(result)
                 else:
-                    show(answer)
-            shown = said
+                    show(result)
+            previous_key = key
             time.sleep(every)
             try:
-                answer = look()
+                result = look()
             except BaoBackupError as error:
-                answer = error
+                result = error

@@ -1,4 +1,4 @@
-"""`bao-backup trigger`: asks a manager for a backup now, through its database or through Kubernetes."""
+"""`bao-backup trigger`: requests an immediate backup from a manager, via its database or Kubernetes."""
 
 from __future__ import annotations
 
@@ -70,9 +70,9 @@ def trigger_command(
     """
     printer = RequestPrinter(output, waits=wait, trigger=trigger)
     if manager is not None:
-        there = load("bao_backup.cli.commands.manager.on_kubernetes")
-        code: int = there.trigger(manager, cluster, printer, timeout=timeout if wait else None)
-        return code
+        on_kubernetes = load("bao_backup.cli.commands.manager.on_kubernetes")
+        exit_code: int = on_kubernetes.trigger(manager, cluster, printer, timeout=timeout if wait else None)
+        return exit_code
     with closing(open_state(state, Access.WRITE)) as database, ExitStack() as gate:
         row = _find(database, cluster)
         if not manager_runs(state):
@@ -103,16 +103,16 @@ def _find(database: Database, cluster: str) -> ClusterRow:
     for row in rows:
         if (row.namespace, row.name) == (namespace or "default", name):
             return row
-    known = ", ".join(f"{row.namespace}/{row.name}" for row in rows)
-    hint = f"choose one of {known}" if known else "add its document to the manager's configuration"
+    names = ", ".join(f"{row.namespace}/{row.name}" for row in rows)
+    hint = f"choose one of {names}" if names else "add its document to the manager's configuration"
     raise ConfigurationError(f"trigger {cluster}", "the manager has no such cluster", hint=hint)
 
 
 def _wait(database: Database, uid: str, request: str, timeout: float, printer: RequestPrinter) -> Result:
     """Wait for the run of this request, and return its result."""
-    end = time.monotonic() + timeout
+    deadline = time.monotonic() + timeout
     why = ""
-    while time.monotonic() < end:
+    while time.monotonic() < deadline:
         row = TriggerRequests(database).get(uid, request)
         if row is None:
             raise ConfigurationError(

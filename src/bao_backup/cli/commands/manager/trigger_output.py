@@ -1,4 +1,4 @@
-"""Prints a request for a backup and its end, the same for both managers."""
+"""Prints the progress and result of a backup request, for both managers."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from bao_backup.terminal.output import print_json, print_message, print_run_erro
 
 @dataclass(frozen=True)
 class RequestPrinter:
-    """What `trigger` prints. JSON is one document: at once, or with `waits` at the end of the run."""
+    """Prints the output of `trigger`. JSON is one document, printed after the run if `waits` is set."""
 
     output: str
     waits: bool
@@ -23,30 +23,30 @@ class RequestPrinter:
 
     @property
     def is_gate(self) -> bool:
-        """Whether the command is a gate: then its request ends with it."""
+        """Whether the command is an upgrade gate, whose request is cancelled when it exits."""
         return self.waits and self.trigger is Trigger.PRE_UPGRADE
 
     def requested(self, request: str, then: str) -> None:
-        """The manager has the request."""
+        """Print that the request was submitted."""
         if self.output == "json" and not self.waits:
             print_json({"request": request})
         else:
             click.echo(f"{request} is requested; {then}", err=self.waits)
 
     def waiting(self, request: str, waiting: WaitingSlot | Condition | None) -> None:
-        """Why no run starts, once for each reason: the wait can take an hour."""
+        """Print why no run has started, once per reason, since the wait can take an hour."""
         if waiting is not None and waiting.reason not in self._reasons:
             self._reasons.add(waiting.reason)
             print_message(one_line(f"{request} is waiting: {waiting.reason}: {waiting.message}"))
 
     def running(self, request: str, run: str, state: str) -> None:
-        """What the run of a gate does, once for each state."""
+        """Print the progress of a gate's run, once per state."""
         if self.is_gate and state not in self._reasons:
             self._reasons.add(state)
             print_message(one_line(f"{request} is waiting for the run {run}: {state}"))
 
     def timed_out(self, request: str, seconds: float, why: str) -> DeadlineError:
-        """The error at the end of the wait. `why` may be empty."""
+        """Return the error for a wait that timed out. `why` may be empty."""
         hint = "the request was cancelled; run the command again before you upgrade"
         return DeadlineError(
             f"wait for {request}",
@@ -55,7 +55,7 @@ class RequestPrinter:
         )
 
     def succeeded(self, request: str, key: str) -> int:
-        """Its run has stored this backup. Returns the exit code."""
+        """Print the key of the stored backup, and return the exit code."""
         if self.output == "json":
             print_json({"request": request, "outcome": "Succeeded", "key": key, "exitCode": 0})
         else:
@@ -63,7 +63,7 @@ class RequestPrinter:
         return 0
 
     def failed(self, request: str, reason: str, message: str, exit_code: int) -> int:
-        """Its run has failed. Returns the exit code."""
+        """Print why the run failed, and return the exit code."""
         if self.output == "json":
             failure = {"reason": reason, "message": message, "exitCode": exit_code}
             print_json({"request": request, "outcome": "Failed", **failure})
