@@ -1,7 +1,7 @@
-"""Proves the identity of this machine or pod to OpenBao and Vault, for their login methods of clouds.
+"""Builds the proof of this machine's or pod's cloud identity for the auth methods aws, azure and gcp.
 
-It is the identity that the stores of the same cloud use. Each method has a module with its name. Never calls
-OpenBao itself. Start with `prove_identity`.
+The identity is found as in the same cloud's storage adapter. Each auth method has a module of the same name.
+Nothing here calls OpenBao or Vault. Start with `prove_identity`.
 """
 
 from __future__ import annotations
@@ -19,15 +19,14 @@ _UNREACHABLE = (
 
 
 def prove_identity(auth: Auth) -> Mapping[str, str]:
-    """The fields of the login besides its role. Asks the cloud's services.
+    """Return the login request's fields, other than the role. May contact the cloud's identity services.
 
-    Raises LoginError if there is no identity, and ConfigurationError for wrong settings of the environment.
+    Raises LoginError if there is no identity, and ConfigurationError for invalid settings in the environment.
     """
     doing = f"log in to the server with {auth.method} auth"
     # Each cloud is loaded only when its method is used.
-    prove: Callable[[Auth, str], Mapping[str, str]] = import_module(
-        f"{__name__}.{auth.method}"
-    ).prove_identity
+    module = import_module(f"{__name__}.{auth.method}")
+    prove: Callable[[Auth, str], Mapping[str, str]] = module.prove_identity
     try:
         return prove(auth, doing)
     except StorageError as error:

@@ -1,6 +1,7 @@
-"""The proof for the login method `aws`: a signed request to AWS's token service, which the server sends.
+"""The login fields for the `aws` auth method: a signed GetCallerIdentity request.
 
-Its answer names the identity that signed it. Source: Vault documentation, "AWS auth method (API)", login.
+The server forwards it to AWS STS, whose response names the signer. Source: Vault documentation, "AWS auth
+method (API)", login.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from bao_backup.core.documents.auth import Auth
 from bao_backup.core.documents.target import Target
 from bao_backup.net.tls import trusting
 
-#: The region of the token service without a region in its name.
+#: The signing region of the global STS endpoint.
 GLOBAL_REGION = "us-east-1"
 _FORM = "application/x-www-form-urlencoded; charset=utf-8"
 _QUESTION = b"Action=GetCallerIdentity&Version=2011-06-15"
@@ -36,9 +37,10 @@ _REMEDY = (
 
 
 def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
-    """Sign the request. It is valid for a few minutes, and permits nothing else.
+    """Return the login fields with a signed GetCallerIdentity request.
 
-    Raises StorageError if there are no keys, and ConfigurationError.
+    The signature is valid for a few minutes, and permits nothing else. Raises StorageError if there are no
+    keys, and ConfigurationError.
     """
     region = auth.region or GLOBAL_REGION
     # The server decides about FIPS: it sends the request to the endpoint that it is configured with.
@@ -46,23 +48,25 @@ def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
     headers = {"content-type": _FORM}
     if auth.audience:
         headers["x-vault-aws-iam-server-id"] = auth.audience
-    signed = sign(_keys(region, doing), SignableRequest("POST", url, _QUESTION, headers), region, "sts")
+    signed_headers = sign(
+        _keys(region, doing), SignableRequest("POST", url, _QUESTION, headers), region, "sts"
+    )
     return {
         "iam_http_request_method": "POST",
         "iam_request_url": b64encode(url.encode()).decode(),
         "iam_request_body": b64encode(_QUESTION).decode(),
-        "iam_request_headers": b64encode(msgspec.json.encode(signed)).decode(),
+        "iam_request_headers": b64encode(msgspec.json.encode(signed_headers)).decode(),
     }
 
 
 def _keys(region: str, doing: str) -> Keys:
-    """The keys of the environment's identity, never those of a store."""
+    """Fetch the keys of the environment's identity. A store's credentials are never used."""
     translator = Translator(doing)
-    authorities = authorities_of({}, os.environ)
-    asking = RequestContext(doing, partial(trusting, authorities), translator)
+    ca_certificates = authorities_of({}, os.environ)
+    context = RequestContext(doing, partial(trusting, ca_certificates), translator)
     with with_hint(REMEDY, _REMEDY):
         identity = choose_identity(Target(), {}, os.environ.get("AWS_REGION") or region, os.environ, doing)
         if isinstance(identity, Keys):
             return identity
-        # Repeats the request where the service is unavailable.
-        return CredentialCache(partial(fetch, identity, asking), translator).current().keys
+        # The cache is only used for its retries.
+        return CredentialCache(partial(fetch, identity, context), translator).current().keys

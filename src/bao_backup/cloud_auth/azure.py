@@ -1,4 +1,4 @@
-"""The proof for the login method `azure`: a token of Microsoft Entra ID, and the names of the machine.
+"""The login fields for the `azure` auth method: a Microsoft Entra ID token, and the VM's names.
 
 Sources: Vault documentation, "Azure auth method", login; Azure documentation, "Azure Instance Metadata
 Service".
@@ -31,7 +31,7 @@ _INSTANCE = "/metadata/instance/compute?api-version=2021-02-01&format=json"
 
 
 class _Instance(msgspec.Struct, rename="camel"):
-    """What the metadata service says about a virtual machine."""
+    """A virtual machine's instance metadata."""
 
     subscription_id: str = ""
     resource_group_name: str = ""
@@ -40,39 +40,40 @@ class _Instance(msgspec.Struct, rename="camel"):
 
 
 def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
-    """A token for the resource that the server expects. On a virtual machine also the machine's names.
+    """Return the login fields: a token for the server's audience and, on a VM, the machine's names.
 
     Raises StorageError if there is no identity, and ConfigurationError.
     """
-    names = ("AZURE_CLIENT_ID", "AZURE_TENANT_ID")
-    given = find_credentials({name: os.environ[name] for name in names if name in os.environ})
+    variables = ("AZURE_CLIENT_ID", "AZURE_TENANT_ID")
+    ids = find_credentials({name: os.environ[name] for name in variables if name in os.environ})
     translator = Translator(doing)
-    asking = RequestContext(doing, trusting, translator)
-    # With a slash after the resource, the token's audience is the resource, letter by letter.
+    context = RequestContext(doing, trusting, translator)
+    # With a slash after the resource, the token's audience is exactly the resource.
     resource = Resource(auth.audience, f"{auth.audience}/.default")
     with with_hint(REMEDY, _REMEDY):
-        identity = ambient_identity(given, os.environ, doing)
-        # Repeats the request where the service is unavailable.
-        granted = CredentialCache(partial(fetch, identity, asking, resource), translator).current()
+        identity = ambient_identity(ids, os.environ, doing)
+        # The cache is only used for its retries.
+        granted = CredentialCache(partial(fetch, identity, context, resource), translator).current()
     assert isinstance(granted.access, Bearer)  # noqa: S101 - the others are keys of a store
-    return {"jwt": granted.access.token, **(_names(granted.machine, asking) if granted.machine else {})}
+    vm_fields = _names(granted.machine, context) if granted.machine else {}
+    return {"jwt": granted.access.token, **vm_fields}
 
 
 def _names(url: str, asking: RequestContext) -> Mapping[str, str]:
-    """The names of this machine. A role that is bound to a group or subscription needs them."""
+    """Fetch the login fields that name this VM. Roles bound to a resource group or subscription need them."""
     parts = urlsplit(url)
     transport = Transport(
         asking, f"{asking.doing} with the VM's instance metadata", nearby=True, pauses=(1.0,)
     )
     try:
-        answer = transport.send("GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE}", {"Metadata": "true"})
-        found = msgspec.json.decode(answer.body, type=_Instance)
+        response = transport.send("GET", f"{parts.scheme}://{parts.netloc}{_INSTANCE}", {"Metadata": "true"})
+        instance = msgspec.json.decode(response.body, type=_Instance)
     except (StorageError, msgspec.MsgspecError):
-        return {}  # proxies for pods only have tokens, and most roles need no names
-    names = {
-        "subscription_id": found.subscription_id,
-        "resource_group_name": found.resource_group_name,
-        "vm_name": found.name,
-        "vmss_name": found.vm_scale_set_name,
+        return {}  # metadata proxies for pods serve only tokens, and most roles need no names
+    fields = {
+        "subscription_id": instance.subscription_id,
+        "resource_group_name": instance.resource_group_name,
+        "vm_name": instance.name,
+        "vmss_name": instance.vm_scale_set_name,
     }
-    return {name: value for name, value in names.items() if value}
+    return {name: value for name, value in fields.items() if value}

@@ -1,4 +1,4 @@
-"""The proof for the login method `gcp`: a token of Google, or of a service account's key, for one role.
+"""The login fields for the `gcp` auth method: a JWT signed by Google or by a service account's key.
 
 Source: Vault documentation, "Google Cloud auth method", login.
 """
@@ -21,7 +21,7 @@ from bao_backup.core.documents.auth import Auth
 from bao_backup.core.errors.storage import StorageLoginError
 from bao_backup.net.tls import trusting
 
-#: The lifetime of a token that a key signs, in seconds: what a role accepts by default.
+#: The lifetime of a self-signed token: what a role accepts by default.
 _LIFE = 900
 _REMEDY = (
     "run on Google Cloud with a service account, or set GOOGLE_APPLICATION_CREDENTIALS to a service "
@@ -30,26 +30,26 @@ _REMEDY = (
 
 
 def prove_identity(auth: Auth, doing: str) -> Mapping[str, str]:
-    """A token that is good for this role alone.
+    """Return the login fields, with a JWT that is valid only for this role.
 
     Raises StorageError if there is no identity, and ConfigurationError.
     """
     identity = choose_identity({}, os.environ, doing)
     match identity:
         case ServiceAccount():
-            ends = int(datetime.now(UTC).timestamp()) + _LIFE
-            claims = {"sub": identity.email, "aud": f"vault/{auth.role}", "exp": ends}
+            expiry = int(datetime.now(UTC).timestamp()) + _LIFE
+            claims = {"sub": identity.email, "aud": f"vault/{auth.role}", "exp": expiry}
             return {"jwt": jwt.encode(identity.signer, claims).decode()}
         case Machine():
-            asking = RequestContext(doing, trusting, Translator(doing))
-            return {"jwt": ask_machine(identity, asking, partial(_of_machine, auth.role), _REMEDY)}
+            context = RequestContext(doing, trusting, Translator(doing))
+            return {"jwt": ask_machine(identity, context, partial(_of_machine, auth.role), _REMEDY)}
         case _:
             why = f"{identity.in_words} cannot provide a token for a server login"
             raise StorageLoginError(doing, why, hint=_REMEDY)
 
 
 def _of_machine(role: str, request: GoogleRequest) -> str:
-    """The identity of the service account, with that of the instance if there is one."""
+    """Fetch an ID token from the metadata service. It names the service account, and the instance if any."""
     audience = f"http://vault/{role}"
     credentials = compute_engine.IDTokenCredentials(request, audience, use_metadata_identity_endpoint=True)
     return refreshed(credentials, request).token

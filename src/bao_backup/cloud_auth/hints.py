@@ -1,4 +1,4 @@
-"""Replaces the hints of the stores' identities, which advise to change the credentials of a store."""
+"""Rewrites hints about storage credentials, so that they fit a login to the server."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from bao_backup.core.errors.storage import StorageLoginError
 
 @contextmanager
 def with_hint(of_store: str, of_login: str) -> Iterator[None]:
-    """Errors that are raised inside say `of_login` in place of `of_store`."""
+    """Replace `store_hint` with `login_hint` in login and configuration errors raised in the block."""
     try:
         yield
     except (StorageLoginError, ConfigurationError) as error:

@@ -1,5 +1,5 @@
-"""The rules for every outgoing request: which proxy, which CAs, how long, and how much of an answer.
+"""The rules for every outgoing request: proxy, trusted CAs, timeouts and response size limits.
 
-Adapters build on it. It never follows a redirect, and no error repeats a URL or a proxy's password.
-Start with `client`, then `proxy`.
+Adapters build on this package. It never follows a redirect, and no error includes a URL or a proxy's
+password. Start with `client`, then `proxy`.
 """

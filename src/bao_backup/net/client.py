@@ -1,4 +1,4 @@
-"""The client for small requests: those whose answer fits into memory."""
+"""The HTTP client for requests whose response fits into memory."""
 
 from __future__ import annotations
 
@@ -20,19 +20,19 @@ from bao_backup.net.tls import trusting
 if TYPE_CHECKING:
     from bao_backup.net.connections import Connection
 
-#: The default size limit of an answer, in bytes. A page of a listing has about 700 KB.
+#: The default size limit of a response. A page of a listing is about 700 KB.
 LARGEST_ANSWER = 8 << 20
-#: After these, the next request gets a new connection: behind a balancer, another node may be well.
+#: After these statuses the connection is not reused: behind a load balancer, another node may be healthy.
 _TRY_ELSEWHERE = frozenset({408, 429, *range(500, 600)})
 _NONE: Mapping[str, str] = MappingProxyType({})
 
 
 class HttpAnswer(NamedTuple):
-    """A complete answer."""
+    """A fully read HTTP response."""
 
     status: int
     body: bytes
-    #: By their names in lower case.
+    #: Keyed by lowercase name.
     headers: Mapping[str, str] = _NONE
 
     @property
@@ -42,21 +42,23 @@ class HttpAnswer(NamedTuple):
 
 
 class AnswerTooLargeError(HTTPException):
-    """The answer exceeds the limit. The text names it."""
+    """The response exceeds the size limit, which the message states."""
 
 
 class NoAnswerError(Exception):
-    """A request got no complete answer. The text says why, and has no secret.
+    """A request got no complete response. The message gives the reason, and contains no secrets.
 
     Attributes:
-        cause: the system's error.
+        cause: the underlying error.
         proxy: the proxy that was chosen, if any.
         sent: whether the host may have received the request.
     """
 
     def __init__(self, cause: OSError | HTTPException, proxy: Proxy | None, *, sent: bool) -> None:
         super().__init__(_why(cause) + (f", through the proxy {proxy}" if proxy else ""))
-        self.cause, self.proxy, self.sent = cause, proxy, sent
+        self.cause = cause
+        self.proxy = proxy
+        self.sent = sent
 
 
 class _Idle(NamedTuple):
@@ -66,16 +68,16 @@ class _Idle(NamedTuple):
 
 
 class Client:
-    """Sends requests, and never follows a redirect. Safe for use by several threads.
+    """A thread-safe HTTP client that never follows redirects.
 
     Args:
-        trust: makes the TLS context, when the first connection needs it.
-        proxy: the proxy in a document. Empty: that of the environment. None: always connect directly.
-        connect_timeout: seconds for connecting, including TLS. 0: the timeout of the request.
-        keep: seconds for which an idle connection is used again. 0: each request has its own.
-        repeat: whether to send a request again if the host has just closed the kept connection.
-        connect: opens each connection, in place of the first three. It returns the socket, and the HTTP proxy
-            if the socket ends there.
+        tls_context: creates the TLS context when the first connection needs it.
+        proxy: the proxy from a document. Empty: use the environment's. None: always connect directly.
+        connect_timeout: seconds for connecting, including TLS. 0: the request's timeout.
+        keep_alive: seconds for which an idle connection is reused. 0: one connection per request.
+        retry_stale: whether to resend a request if the host has just closed the reused connection.
+        connect: opens each connection, overriding the first three arguments. It returns the socket, and the
+            HTTP proxy if the socket is connected to one.
     """
 
     def __init__(
@@ -89,11 +91,15 @@ class Client:
         connect: Callable[[], tuple[socket.socket, Proxy | None]] | None = None,
         now: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._trust, self._proxy, self._connect = cache(trust), None if connect else proxy, connect
-        self._connect_timeout, self._keep, self._now = connect_timeout, keep, now
+        self._trust = cache(trust)
+        self._proxy = None if connect else proxy
+        self._connect = connect
+        self._connect_timeout = connect_timeout
+        self._keep = keep
+        self._now = now
         self._ended = (ConnectionError, ssl.SSLEOFError) if repeat else ()
         self._idle: list[_Idle] = []
-        weakref.finalize(self, _close_all, self._idle)  # nobody closes a store
+        weakref.finalize(self, _close_all, self._idle)  # stores are never closed explicitly
 
     def close(self) -> None:
         """Close the idle connections. The client can be used again."""
@@ -109,34 +115,35 @@ class Client:
         timeout: float,
         limit: int = LARGEST_ANSWER,
     ) -> HttpAnswer:
-        """Send a request, and return its answer for every status.
+        """Send a request, and return the response whatever its status.
 
         Args:
             method: the HTTP method.
-            url: with http or https. It is sent as it is.
+            url: an http or https URL. It is sent without normalization.
             headers: the headers of the request.
             body: the body of the request.
-            timeout: seconds for each read and write, and for the whole answer from its first byte.
-            limit: the size limit of the answer's body, in bytes. 0: the body is not read.
+            timeout: seconds for each read and write, and for the whole response from its first byte.
+            limit: the size limit of the response body, in bytes. 0: the body is not read.
 
-        Raises NoAnswerError, and ConfigurationError for an invalid proxy.
+        Raises NoResponseError, and ConfigurationError for an invalid proxy.
         """
-        parts, connection, sent = urlsplit(url), None, False
+        parts = urlsplit(url)
+        sent = False
         proxy = None if self._proxy is None else proxy_for(url, self._proxy)
         if not any(name.lower() == "user-agent" for name in headers):
             headers = {**headers, "User-Agent": "bao-backup"}
 
-        def exchange(over: Connection) -> HttpAnswer:
+        def exchange(connection: Connection) -> HttpAnswer:
             try:
-                answer = _exchange(over, method, parts, headers, body, timeout, limit)
+                response = _exchange(connection, method, parts, headers, body, timeout, limit)
             except BaseException:
-                over.close()
+                connection.close()
                 raise
-            if self._keep and limit and answer.status not in _TRY_ELSEWHERE:
-                self._idle.append(_Idle(over, parts[:2], self._now()))
+            if self._keep and limit and response.status not in _TRY_ELSEWHERE:
+                self._idle.append(_Idle(connection, parts[:2], self._now()))
             else:
-                over.close()
-            return answer
+                connection.close()
+            return response
 
         cause: OSError | HTTPException
         try:
@@ -144,15 +151,17 @@ class Client:
                 sent = True
                 with suppress(*self._ended):
                     return exchange(connection)
-            connection, sent = self._open(parts, proxy, self._connect_timeout or timeout), True
+            connection = self._open(parts, proxy, self._connect_timeout or timeout)
+            sent = True
             return exchange(connection)
         except (OSError, HTTPException, ValueError) as error:
-            # The text of any other error may repeat the URL or a header.
-            safe = isinstance(error, OSError | AnswerTooLargeError)
-            cause = error if safe else HTTPException(type(error).__name__)  # type: ignore[assignment]
+            # The message of any other error may include the URL or a header.
+            is_safe = isinstance(error, OSError | AnswerTooLargeError)
+            cause = error if is_safe else HTTPException(type(error).__name__)  # type: ignore[assignment]
         raise NoAnswerError(cause, proxy, sent=sent) from cause
 
     def _take(self, url: SplitResult) -> Connection | None:
+        """Pop a reusable idle connection to the URL's origin, closing unusable ones on the way."""
         with suppress(IndexError):
             while True:
                 connection, origin, since = self._idle.pop()
@@ -178,14 +187,15 @@ def _exchange(
     timeout: float,
     limit: int,
 ) -> HttpAnswer:
+    """Send a request on a connection, and read a response body of at most `limit` bytes."""
     content = bytearray()
     with connection.exchange(method, url, headers, body, timeout) as response:
-        while limit and (piece := response.read1(1 << 16)):
-            content += piece
+        while limit and (chunk := response.read1(1 << 16)):
+            content += chunk
             if len(content) > limit:
                 raise AnswerTooLargeError(f"the response exceeds the limit of {limit} bytes")
-        named = {name.lower(): value for name, value in response.headers.items()}
-        return HttpAnswer(response.status, bytes(content), named)
+        response_headers = {name.lower(): value for name, value in response.headers.items()}
+        return HttpAnswer(response.status, bytes(content), response_headers)
 
 
 def _close_all(idle: list[_Idle]) -> None:
@@ -206,11 +216,14 @@ _REASONS: tuple[tuple[type[Exception], str], ...] = (
 
 
 def _why(cause: OSError | HTTPException) -> str:
+    """Return a short reason for a failed request."""
     if isinstance(cause, ProxyError):
         return f"the proxy {cause}"
     if isinstance(cause, AnswerTooLargeError):
         return str(cause)
-    if known := next((why for kind, why in _REASONS if isinstance(cause, kind)), ""):
-        return known
-    # Without a number it is the library's own, which names the status of a proxy that opens no tunnel.
+    for error_type, reason in _REASONS:
+        if isinstance(cause, error_type):
+            return reason
+    # An error without an errno comes from the HTTP library, and has the status of a proxy that refused a
+    # tunnel.
     return str(getattr(cause, "strerror", None) or cause)[:100].lower()

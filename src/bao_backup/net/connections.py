@@ -1,6 +1,7 @@
-"""One connection of urllib3. A module of its own, so that only a run that sends a request loads the library.
+"""A single urllib3 connection. This module is separate so that urllib3 is only loaded to send a request.
 
-Its pools are not used: they rewrite signed URLs, log them, and send a body within the timeout for connecting.
+urllib3's pools are not used: they rewrite signed URLs, log them, and apply the connect timeout to sending the
+body.
 """
 
 from __future__ import annotations
@@ -20,13 +21,13 @@ from urllib3.exceptions import HTTPError
 from bao_backup.net.proxy import PORTS, Proxy
 from bao_backup.net.timed_response import TimedResponse
 
-# Its warning about a malformed header repeats the URL.
+# Its warning about a malformed header includes the URL.
 logging.getLogger("urllib3.connection").disabled = True
 
 
 class _Plain(HTTPConnection):
     response_class = TimedResponse
-    #: Opens the socket in place of the library.
+    #: If set, opens the socket instead of urllib3.
     opener: Callable[[], socket.socket] | None = None
 
     def _new_conn(self) -> socket.socket:
@@ -34,32 +35,35 @@ class _Plain(HTTPConnection):
 
 
 class _Secure(_Plain, HTTPSConnection):
-    """The same with TLS, to the host or to a proxy."""
+    """A connection with TLS, to the host or to a proxy."""
 
 
 class Connection:
-    """Sends requests to one host, one after the other. Raises OSError, HTTPException and ValueError."""
+    """Sends requests to one host sequentially. Raises OSError, HTTPException and ValueError."""
 
     def __init__(self, http: _Plain, forwarder: Proxy | None) -> None:
-        """`forwarder` is the HTTP proxy, if the connection ends there and not at the host."""
-        self._http, self._forwarder = http, forwarder
+        """`forward_proxy` is the HTTP proxy, if the socket is connected to it and not to the host."""
+        self._http = http
+        self._forwarder = forwarder
         http.auto_open = 0
 
     @classmethod
     def open(
         cls, url: SplitResult, proxy: Proxy | None, trust: Callable[[], ssl.SSLContext], seconds: float
     ) -> Connection:
-        """Connect to the host of a URL. `trust` holds for the host, and for a proxy with https://."""
-        host, port, tls = unquote(url.hostname or ""), url.port or PORTS[url.scheme], url.scheme == "https"
-        forwarder = proxy if proxy and not proxy.socks and not tls else None
-        first = (proxy.host, proxy.port) if proxy and not proxy.socks else (host, port)
-        http = _Plain(*first, timeout=seconds)
-        if tls or (forwarder and forwarder.scheme == "https"):
-            of_proxy = ProxyConfig(trust(), False, None, None)
-            http = _Secure(*first, timeout=seconds, ssl_context=trust(), proxy_config=of_proxy)
+        """Connect to the host of a URL. `tls_context` applies to the host and to an https:// proxy."""
+        host = unquote(url.hostname or "")
+        port = url.port or PORTS[url.scheme]
+        uses_tls = url.scheme == "https"
+        forward_proxy = proxy if proxy and not proxy.socks and not uses_tls else None
+        first_hop = (proxy.host, proxy.port) if proxy and not proxy.socks else (host, port)
+        http = _Plain(*first_hop, timeout=seconds)
+        if uses_tls or (forward_proxy and forward_proxy.scheme == "https"):
+            proxy_config = ProxyConfig(trust(), False, None, None)
+            http = _Secure(*first_hop, timeout=seconds, ssl_context=trust(), proxy_config=proxy_config)
         if proxy and proxy.socks:
             http.opener = lambda: proxy.open_socks(host, port, seconds)
-        elif proxy and tls:
+        elif proxy and uses_tls:
             http.set_tunnel(host.encode("idna").decode(), port, proxy.headers, proxy.scheme)
         try:
             with _plain_errors():
@@ -67,35 +71,36 @@ class Connection:
         except BaseException:
             http.close()
             raise
-        return cls(http, forwarder)
+        return cls(http, forward_proxy)
 
     @classmethod
     def over(cls, url: SplitResult, stream: socket.socket, forwarder: Proxy | None) -> Connection:
-        """Use a socket that is connected already, with TLS if the URL has it."""
+        """Wrap a connected socket. For an https URL, the socket must already use TLS."""
         http = _Plain(url.hostname or "", url.port or PORTS[url.scheme])
         http.sock = stream
         return cls(http, forwarder)
 
     @property
     def is_open(self) -> bool:
-        """Whether it can take another request."""
+        """Whether the connection can send another request."""
         return self._http.is_connected
 
     def close(self) -> None:
-        """End the connection."""
+        """Close the connection."""
         self._http.close()
 
     @contextmanager
     def exchange(
         self, method: str, url: SplitResult, headers: Mapping[str, str], body: bytes | None, seconds: float
     ) -> Iterator[BaseHTTPResponse]:
-        """Send a request, and give its response before the body is read."""
+        """Send a request, and yield the response with its body unread."""
         target = (url.path or "/") + (f"?{url.query}" if url.query else "")
         if self._forwarder:
-            target, headers = f"http://{url.netloc}{target}", {**headers, **self._forwarder.headers}
+            target = f"http://{url.netloc}{target}"
+            headers = {**headers, **self._forwarder.headers}
         self._http.timeout = seconds
         with _plain_errors():
-            # A host may refuse a request before it has read all of it. Its answer can be read.
+            # A host may reject a request before reading all of it. Its response is still readable.
             with suppress(BrokenPipeError, ConnectionResetError, ssl.SSLEOFError):
                 self._http.request(method, target, body, headers, preload_content=False, decode_content=False)
             with self._http.getresponse() as response:
@@ -104,7 +109,7 @@ class Connection:
 
 @contextmanager
 def _plain_errors() -> Iterator[None]:
-    """Raise the system's error in place of the library's, which wraps it."""
+    """Replace an urllib3 error with the OSError that it wraps, or else with an HTTPException."""
     try:
         yield
     except HTTPError as error:

@@ -1,7 +1,7 @@
-"""Holds libraries that connect by themselves, such as apprise, to our rules.
+"""Applies our network rules to libraries that open their own connections, such as apprise.
 
-They offer no way to pass a client in. So this module replaces one method of requests and one of smtplib. Both
-behave as before, except in a thread that is inside `guarded`.
+They do not accept a client, so this module patches one method of `requests` and one of `smtplib`. Both behave
+normally, except in a thread that is inside `enforce_network_rules`.
 """
 
 from __future__ import annotations
@@ -26,10 +26,10 @@ from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.net.client import Client, HttpAnswer, NoAnswerError
 from bao_backup.net.tls import trusting
 
-#: The size limit of what a service answers to one request, or a mail server to one message, in bytes.
+#: The size limit of one HTTP response, or of a mail server's responses to one message.
 LARGEST_REPLY = 1 << 20
 
-#: Sends method, URL, headers and body.
+#: Sends a request, given its method, URL, headers and body.
 Send = Callable[[str, str, dict[str, str], bytes | None], HttpAnswer]
 
 
@@ -43,9 +43,10 @@ _GUARD: ContextVar[_Guard | None] = ContextVar("guard", default=None)
 
 @contextmanager
 def guarded(seconds: float) -> Iterator[list[HttpAnswer | NoAnswerError | ConfigurationError]]:
-    """Apply the rules in this thread. Gives a list that gets the outcome of each HTTP request.
+    """Apply the network rules in this thread, and yield a list that collects each HTTP request's outcome.
 
-    `seconds` is the timeout of a request that names none, and of all replies of a mail server together.
+    `timeout` is in seconds. It applies to a request that sets none, and to all responses of a mail server
+    together.
     """
     guard = _Guard(seconds, [])
     token = _GUARD.set(guard)
@@ -56,52 +57,65 @@ def guarded(seconds: float) -> Iterator[list[HttpAnswer | NoAnswerError | Config
 
 
 def respond(adapter: HTTPAdapter, request: Any, send: Send) -> requests.Response:
-    """Answer a request of the library requests by `send`. Nothing is inflated: it could exceed the limit."""
+    """Send a prepared request of the `requests` library through `send`, and convert the response.
+
+    The body is never decompressed, because the result could exceed the size limit.
+    """
     body = request.body.encode() if isinstance(request.body, str) else request.body
     headers = {name: text for name, text in request.headers.items() if name.lower() != "accept-encoding"}
-    answer = send(request.method, request.url, headers, body)
-    plain = {name: text for name, text in answer.headers.items() if name != "content-encoding"}
+    response = send(request.method, request.url, headers, body)
+    response_headers = {name: text for name, text in response.headers.items() if name != "content-encoding"}
     raw = HTTPResponse(
-        BytesIO(answer.body), plain, answer.status, preload_content=False, request_method=request.method
+        BytesIO(response.body),
+        response_headers,
+        response.status,
+        preload_content=False,
+        request_method=request.method,
     )
     return adapter.build_response(request, raw)
 
 
-def _send(adapter: HTTPAdapter, request: Any, *others: Any, **options: Any) -> requests.Response:
+def _send(adapter: HTTPAdapter, request: Any, *args: Any, **options: Any) -> requests.Response:
+    """Replace `HTTPAdapter.send`: in a guarded thread, send the request through our own client."""
     guard = _GUARD.get()
     if guard is None:
-        return _plain_send(adapter, request, *others, **options)
+        return _plain_send(adapter, request, *args, **options)
     timeout = options.get("timeout")
-    connect, read = timeout if isinstance(timeout, tuple) else (timeout, timeout)
-    client = Client(partial(_trust, options.get("verify", True)), connect_timeout=connect or 0)
+    connect_timeout, read_timeout = timeout if isinstance(timeout, tuple) else (timeout, timeout)
+    client = Client(partial(_trust, options.get("verify", True)), connect_timeout=connect_timeout or 0)
 
     def send(method: str, url: str, headers: dict[str, str], body: bytes | None) -> HttpAnswer:
         try:
-            answer = client.request(
-                method, url, headers, body, timeout=read or guard.seconds, limit=LARGEST_REPLY
+            response = client.request(
+                method, url, headers, body, timeout=read_timeout or guard.seconds, limit=LARGEST_REPLY
             )
         except (NoAnswerError, ConfigurationError) as error:
             guard.outcomes.append(error)
             raise requests.ConnectionError(str(error)) from None
-        guard.outcomes.append(answer)
-        return answer
+        guard.outcomes.append(response)
+        return response
 
     return respond(adapter, request, send)
 
 
 def _trust(verify: bool | str) -> ssl.SSLContext:
-    """Our CAs, and those of requests: its own, or REQUESTS_CA_BUNDLE."""
+    """Return a TLS context that trusts our CAs, and the bundle of `requests` or REQUESTS_CA_BUNDLE."""
     context = trusting(unverified=not verify)
-    named = verify if isinstance(verify, str) else DEFAULT_CA_BUNDLE_PATH
-    context.load_verify_locations(*((None, named) if Path(named).is_dir() else (named,)))
+    ca_path = verify if isinstance(verify, str) else DEFAULT_CA_BUNDLE_PATH
+    if Path(ca_path).is_dir():
+        context.load_verify_locations(capath=ca_path)
+    else:
+        context.load_verify_locations(cafile=ca_path)
     return context
 
 
 class _Replies:
-    """The lines of a mail server. smtplib limits their length, and not their number."""
+    """Reads a mail server's responses within a size and time limit. smtplib only limits each line."""
 
     def __init__(self, source: BinaryIO, seconds: float) -> None:
-        self._source, self._left, self._deadline = source, LARGEST_REPLY, time.monotonic() + seconds
+        self._source = source
+        self._left = LARGEST_REPLY
+        self._deadline = time.monotonic() + seconds
         self.close = source.close
 
     def readline(self, size: int) -> bytes:
@@ -113,11 +127,13 @@ class _Replies:
 
 
 def _getreply(mail: Any) -> tuple[int, bytes]:
+    """Replace `SMTP.getreply`: in a guarded thread, limit the size and duration of the responses."""
     if (guard := _GUARD.get()) and mail.file is None and mail.sock is not None:
         mail.file = _Replies(mail.sock.makefile("rb"), guard.seconds)
     return _plain_getreply(mail)
 
 
-_plain_send, _plain_getreply = HTTPAdapter.send, smtplib.SMTP.getreply
+_plain_send = HTTPAdapter.send
+_plain_getreply = smtplib.SMTP.getreply
 HTTPAdapter.send = _send  # type: ignore[method-assign, assignment]
 smtplib.SMTP.getreply = _getreply  # type: ignore[method-assign, assignment]

@@ -13,28 +13,28 @@ from urllib.parse import unquote, urlsplit
 from bao_backup.core.errors.configuration import ConfigurationError
 
 PORTS = {"http": 80, "https": 443} | dict.fromkeys(("socks5", "socks5h", "socks4", "socks4a"), 1080)
-#: Variables that are only about the server, in the order of OpenBao's client. NO_PROXY does not apply.
+#: Proxy variables for the server only, in the precedence order of OpenBao's client. NO_PROXY does not apply.
 SERVER_VARIABLES = ("BAO_PROXY_ADDR", "VAULT_PROXY_ADDR", "BAO_HTTP_PROXY", "VAULT_HTTP_PROXY")
-#: RFC 1929: a length has one byte.
+#: RFC 1929 encodes a length in one byte.
 _SOCKS_LONGEST = 255
 
 
 class ProxyError(OSError):
-    """The proxy did not connect to the host. The text is for people, and has no password."""
+    """The proxy did not connect to the host. The message is shown to users, and contains no password."""
 
 
 @dataclass(frozen=True, slots=True)
 class Proxy:
-    """A proxy. As text it is its host and port."""
+    """An HTTP or SOCKS proxy. `str()` returns only its host and port."""
 
-    #: The variable or the setting that names it.
+    #: The variable or setting that configured it.
     source: str
     scheme: str
     host: str
     port: int
     user: str = field(repr=False)
     password: str = field(repr=False)
-    #: With the password, for libraries that connect by themselves.
+    #: Includes the password. For libraries that open their own connections.
     url: str = field(repr=False)
 
     def __str__(self) -> str:
@@ -42,25 +42,28 @@ class Proxy:
 
     @property
     def socks(self) -> bool:
-        """Whether it speaks SOCKS, and not HTTP."""
+        """Whether this is a SOCKS proxy rather than an HTTP proxy."""
         return self.scheme.startswith("socks")
 
     @property
     def headers(self) -> dict[str, str]:
-        """The headers of a request to an HTTP proxy."""
+        """The authentication headers for an HTTP proxy."""
         login = b64encode(f"{self.user}:{self.password}".encode()).decode()
         return {"Proxy-Authorization": f"Basic {login}"} if self.user else {}
 
     def open_socks(self, host: str, port: int, seconds: float) -> socket.socket:
-        """A connection to a host through this SOCKS proxy, which resolves the name. Raises OSError."""
+        """Connect to a host through this SOCKS proxy. Raises OSError.
+
+        The proxy resolves the host name, except with the scheme socks4.
+        """
         import socks  # noqa: PLC0415 - only for such a proxy
 
-        # It writes a length as `chr(length).encode()`, which has two bytes from 128 on.
+        # PySocks writes a length as `chr(length).encode()`, which gives two bytes for 128 and above.
         socks.chr = lambda length: SimpleNamespace(encode=lambda: bytes([length]))
-        if any(len(each.encode()) > _SOCKS_LONGEST for each in (self.user, self.password, host)):
+        if any(len(value.encode()) > _SOCKS_LONGEST for value in (self.user, self.password, host)):
             raise ProxyError(f"does not support names or passwords longer than {_SOCKS_LONGEST} bytes")
         try:
-            through = socks.create_connection(
+            socks_socket = socks.create_connection(
                 (host, port),
                 seconds,
                 proxy_type=socks.SOCKS5 if self.scheme.startswith("socks5") else socks.SOCKS4,
@@ -75,13 +78,13 @@ class Proxy:
             if isinstance(cause, socks.ProxyError):
                 raise ProxyError(f"refused the connection ({cause.msg})") from error
             raise cause from None
-        reached = socket.socket(fileno=through.detach())
-        reached.settimeout(seconds)
-        return reached
+        plain_socket = socket.socket(fileno=socks_socket.detach())
+        plain_socket.settimeout(seconds)
+        return plain_socket
 
 
 def proxy_for(url: str, configured: str = "", *, all_proxy: bool = True) -> Proxy | None:
-    """The proxy for a URL. None for a direct connection. Raises ConfigurationError for an invalid one.
+    """Return the proxy for a URL, or None to connect directly. Raises ConfigurationError if it is invalid.
 
     Args:
         url: the URL of the request.
@@ -94,58 +97,62 @@ def proxy_for(url: str, configured: str = "", *, all_proxy: bool = True) -> Prox
     choices = [("the target", configured), _variable(f"{parts.scheme}_proxy")]
     if all_proxy:
         choices.append(_variable("all_proxy"))
-    chosen = next((choice for choice in choices if choice[1]), None)
-    host, port = parts.hostname or "", parts.port or PORTS[parts.scheme]
-    excluded = _variable("no_proxy")[1].lower().replace(",", " ").split()
+    chosen = next(((source, value) for source, value in choices if value), None)
+    host = parts.hostname or ""
+    port = parts.port or PORTS[parts.scheme]
+    _, no_proxy = _variable("no_proxy")
+    excluded = no_proxy.lower().replace(",", " ").split()
     if chosen is None or any(_excludes(entry, host, port) for entry in excluded):
         return None
     return read_proxy(*chosen)
 
 
 def proxy_of_servers() -> Proxy | None:
-    """The proxy that a variable of the server's own client names. Raises ConfigurationError."""
+    """Return the proxy in BAO_PROXY_ADDR or a related variable, if any. Raises ConfigurationError."""
     name = next((name for name in SERVER_VARIABLES if os.environ.get(name)), None)
     return read_proxy(name, os.environ[name]) if name else None
 
 
 def read_proxy(source: str, url: str) -> Proxy:
-    """Parse a proxy's URL, whose scheme is optional. Raises ConfigurationError, without the URL."""
+    """Parse a proxy URL, whose scheme is optional. Raises a ConfigurationError that omits the URL."""
     url = url.strip() if "://" in url else f"http://{url.strip()}"
     try:
         parts = urlsplit(url)
-        # An "@" behind the host is a password with "/", "?" or "#": its beginning would be shown as the host.
+        # An "@" after the host means a password with "/", "?" or "#", whose start would be shown as the host.
         if parts.hostname and parts.scheme in PORTS and url.count("@") == parts.netloc.count("@"):
-            user, password = unquote(parts.username or ""), unquote(parts.password or "")
+            user = unquote(parts.username or "")
+            password = unquote(parts.password or "")
             port = parts.port or PORTS[parts.scheme]
             return Proxy(source, parts.scheme, parts.hostname, port, user, password, url)
     except ValueError:
-        pass  # its text may repeat the password
+        pass  # the message may include the password
     why = "the value is not a URL such as http://proxy.example.com:3128 or socks5://localhost:1080"
     raise ConfigurationError(f"use the proxy from {source}", why, hint="correct or unset the proxy setting")
 
 
 def _variable(name: str) -> tuple[str, str]:
-    """The name and the value of a variable. Lower case comes first, even if it is empty."""
+    """Return the name and value of an environment variable. Lowercase wins over uppercase, even if empty."""
     name = name if name in os.environ else name.upper()
     return name, os.environ.get(name, "")
 
 
 def _excludes(entry: str, host: str, port: int) -> bool:
-    """Whether an entry of NO_PROXY names this host and port.
+    """Return whether a NO_PROXY entry matches this host and port.
 
-    Tools read it in different ways. These are all of their forms: `*`, names with or without `.` or `*.`
-    before them, addresses, networks, and each of them with a port.
+    Tools differ in their syntax, so all of their forms are accepted: `*`, names with an optional leading `.`
+    or `*.`, addresses and networks, each with an optional port.
     """
     if entry == "*":
         return True
-    name, colon, number = entry.rpartition(":")
-    if colon and number.isdecimal() and (":" not in name or name.endswith("]")):
-        if int(number) != port:
+    entry_host, colon, entry_port = entry.rpartition(":")
+    if colon and entry_port.isdecimal() and (":" not in entry_host or entry_host.endswith("]")):
+        if int(entry_port) != port:
             return False
-        entry = name
+        entry = entry_host
     entry = entry.strip("[]")
     try:
         return ip_address(host) in ip_network(entry, strict=False)
     except ValueError:
-        name = entry.removeprefix("*").strip(".")
-        return bool(name) and (host.rstrip(".") == name or host.rstrip(".").endswith(f".{name}"))
+        domain = entry.removeprefix("*").strip(".")
+        hostname = host.rstrip(".")
+        return bool(domain) and (hostname == domain or hostname.endswith(f".{domain}"))

@@ -1,7 +1,7 @@
-"""A small HTTP response with a time limit, for the adapters of servers and of stores.
+"""An HTTP response with an overall deadline, for small responses from servers and stores.
 
-A socket's timeout begins again with each byte. So a peer that sends a byte now and then would hold a call for
-days, in the headers as well as in the body.
+A socket's timeout restarts with each byte, so a peer that trickles its headers or body could block a call for
+days.
 """
 
 from __future__ import annotations
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 class TimedResponse(HTTPResponse):
-    """The `response_class` of a connection. Not for streams.
+    """A connection's `response_class` that enforces a deadline. Not for streaming.
 
-    From its first byte on, the whole response has as many seconds as the socket's timeout. A read that begins
-    later raises TimeoutError.
+    The socket's timeout applies to the whole response, counted from its first byte. A read that starts after
+    the deadline raises TimeoutError.
     """
 
     def __init__(

@@ -1,4 +1,4 @@
-"""Which certificates are trusted, and for how long."""
+"""Creates TLS contexts, and reads the validity periods of certificates."""
 
 from __future__ import annotations
 
@@ -14,14 +14,17 @@ _PEM = re.compile(r"-----BEGIN (TRUSTED )?CERTIFICATE-----([^-]*)-----END")
 
 
 class Validity(NamedTuple):
-    """The first and the last moment at which a certificate is valid."""
+    """The validity period of a certificate, including both ends."""
 
     start: datetime
     end: datetime
 
 
 def trusting(authorities: str = "", *, unverified: bool = False) -> ssl.SSLContext:
-    """A TLS context that trusts these CAs, and the system's or those in SSL_CERT_FILE. It takes 20 ms."""
+    """Create a TLS context that trusts `ca_certificates`, and the system's CAs or those in SSL_CERT_FILE.
+
+    This takes about 20 ms.
+    """
     context = with_our_rules(ssl.create_default_context(), unverified=unverified)
     if authorities:
         context.load_verify_locations(cadata=authorities)
@@ -29,7 +32,7 @@ def trusting(authorities: str = "", *, unverified: bool = False) -> ssl.SSLConte
 
 
 def with_our_rules(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.SSLContext:
-    """Give a context the same rules with every version of Python, and those of the storage library.
+    """Configure and return a context, so that it verifies like obstore on every Python version.
 
     An intermediate CA may be trusted, and a private CA may lack extensions that RFC 5280 requires.
     """
@@ -37,30 +40,31 @@ def with_our_rules(context: ssl.SSLContext, *, unverified: bool = False) -> ssl.
     context.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     context.verify_flags &= ~ssl.VerifyFlags.VERIFY_X509_STRICT
     if unverified:
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        context.check_hostname = False
+        context.verify_mode = ssl.CERT_NONE
     return context
 
 
 def validities(pem: str) -> tuple[Validity, ...]:
-    """The periods of the certificates in a text, in their order. Malformed ones are left out."""
-    found = []
-    for trusted, text in _PEM.findall(pem):
+    """Return the validity periods of the certificates in PEM text, in order, skipping malformed ones."""
+    periods = []
+    for trusted_label, encoded in _PEM.findall(pem):
         from cryptography import x509  # noqa: PLC0415 - only for a file of certificates
 
-        # It warns of what OpenSSL accepts, such as a negative serial number.
+        # cryptography warns about things that OpenSSL accepts, such as a negative serial number.
         with suppress(ValueError, x509.InvalidVersion), warnings.catch_warnings(action="ignore"):
-            der = b64decode(text)
-            # In OpenSSL's own form, its settings follow the certificate.
-            certificate = x509.load_der_x509_certificate(
-                der[: 4 + int.from_bytes(der[2:4])] if trusted else der
-            )
-            found.append(Validity(certificate.not_valid_before_utc, certificate.not_valid_after_utc))
-    return tuple(found)
+            der = b64decode(encoded)
+            if trusted_label:
+                # OpenSSL's TRUSTED CERTIFICATE format appends trust settings. Cut them off.
+                der = der[: 4 + int.from_bytes(der[2:4])]
+            certificate = x509.load_der_x509_certificate(der)
+            periods.append(Validity(certificate.not_valid_before_utc, certificate.not_valid_after_utc))
+    return tuple(periods)
 
 
 def validities_of_chain(connection: ssl.SSLSocket) -> tuple[Validity, ...]:
-    """The periods of the peer's certificate and of its CAs, which OpenSSL has read already."""
-    # SSLSocket offers the chain only from Python 3.13 on; the object below it since 3.10.
+    """Return the validity periods of the peer's verified chain, which OpenSSL has already parsed."""
+    # SSLSocket exposes the chain only since Python 3.13; the underlying object since 3.10.
     chain = connection._sslobj.get_verified_chain() or ()  # type: ignore[attr-defined]  # noqa: SLF001
     infos = (certificate.get_info() for certificate in chain)
     return tuple(Validity(_time(info["notBefore"]), _time(info["notAfter"])) for info in infos)

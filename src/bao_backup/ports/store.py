@@ -22,15 +22,15 @@ class Store(Protocol):
 
     @property
     def location(self) -> str:
-        """The store's address for people: "s3://bucket", "file:///backups". Never a credential."""
+        """The store's address for messages: "s3://bucket", "file:///backups". Contains no credentials."""
         ...
 
     @property
     def conditional(self) -> bool:
-        """False once the store has refused conditional writes.
+        """Whether conditional writes are in use. False once the store has rejected them as unsupported.
 
-        From then on, `create` and `replace` check the object first, and write afterwards: two programs at the
-        same moment could replace each other's object.
+        From then on, `create` and `replace` check the object first and then write, so two concurrent
+        processes could overwrite each other's object.
         """
         ...
 
@@ -50,21 +50,21 @@ class Store(Protocol):
         ...
 
     def create(self, key: str, body: bytes) -> Stored:
-        """Write a small object if there is none. Otherwise raise ObjectExistsError and change nothing.
+        """Write a small object if the key is free. Otherwise raise ObjectExistsError and change nothing.
 
         If the request had to be retried, an object with these bytes counts as written by this call.
         """
         ...
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """Replace `stored`, as `head` described it, by a small object.
+        """Replace the object `stored`, as returned by `head`, with a small object.
 
         Raises ObjectChangedError, and changes nothing, if the object was replaced or deleted.
         """
         ...
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """Read an object in chunks. Continues after a broken connection.
+        """Read an object in chunks, resuming after a broken connection.
 
         Raises ObjectChangedError if the object changes while it is read, or does not have `etag`, if that is
         given. Raises ObjectNotFoundError for a missing object, at the first chunk at the latest, and
@@ -73,24 +73,24 @@ class Store(Protocol):
         ...
 
     def head(self, key: str) -> Stored:
-        """Describe an object, or raise ObjectNotFoundError."""
+        """Return an object's metadata, or raise ObjectNotFoundError."""
         ...
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
         """List the objects below the folder `prefix` ("" for all), sorted by key. The list may be empty.
 
-        With `after`, only objects with greater keys: the store need not go through those before.
+        With `after`, only greater keys are listed, so the store can skip the earlier ones.
         """
         ...
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
-        """As `list`, and tell which backups are `archived`. It may be slower."""
+        """List objects like `list`, and also set `archived` on backups. This may be slower."""
         ...
 
     def exempt(self, key: str, until: datetime | None, /) -> bool:
-        """Exempt an object from the store's lifecycle rules until then, or longer. None ends that.
+        """Exempt an object from lifecycle rules until at least `until`. None removes the exemption.
 
-        Returns False, and changes nothing, if the store has no means for this object.
+        Returns False, and changes nothing, if the store cannot exempt this object.
         """
         ...
 
@@ -99,37 +99,36 @@ class Store(Protocol):
         ...
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """Delete `stored`, as `put` or `head` described it. A missing object is not an error.
+        """Delete the object `stored`, as returned by `put` or `head`. A missing object is not an error.
 
-        Raises ObjectChangedError if another object has this key now. That one stays.
+        Raises ObjectChangedError, and deletes nothing, if another object now has this key.
         """
         ...
 
     def delete_many(self, keys: Sequence[str]) -> Mapping[str, StorageError]:
-        """Delete objects in any order, many with one request if the store supports that.
+        """Delete objects in any order, in bulk if the store supports that.
 
-        Returns the keys of objects that may still exist, with the errors. Refusals of the store are not
-        raised.
+        The store's errors are not raised, but returned by key for the objects that may still exist.
         """
         ...
 
     def sweep(self, prefix: str, dead_after: float = DEAD_AFTER, /) -> int:
-        """Remove the unfinished uploads of killed programs below `prefix`. Returns their number.
+        """Remove the unfinished uploads of killed processes below `prefix`, and return their number.
 
-        `list` does not show them. Never removes an upload that may still be under way. If the store cannot
-        tell, an upload counts as abandoned after this number of seconds without progress.
+        `list` does not show them. Never removes an upload that may still be in progress. If the store cannot
+        detect that, an upload counts as abandoned after `abandoned_after` seconds without progress.
         """
         ...
 
     def now(self, prefix: str, /) -> datetime | None:
-        """The time by the store's own clock. It needs no free space. None if the store does not tell it.
+        """Return the time on the store's clock, or None if the store does not report it.
 
-        `prefix` is a folder with objects.
+        `prefix` is a folder that contains objects. This works even if the store is full.
         """
         ...
 
     def describe(self) -> StoreFacts:
-        """The facts that the store reports: versions, locks and lifecycle rules. Changes nothing.
+        """Read the store's versioning, lock and lifecycle settings. Changes nothing.
 
         A fact may be an `UnknownFact`, if the identity may not see it, or if the store does not have it.
         Raises StorageError if the store does not respond, or denies all requests.

@@ -1,6 +1,7 @@
-"""Object stores and folders behind the port `Store`: a package for each provider, with the provider's name.
+"""Implements the `Store` port, with one package for each provider: `s3`, `gcs`, `azure` and `file`.
 
-CONTRIBUTING.md has the recipe for a new one.
+The other packages hold the code that providers share. Nothing here creates a bucket. Start with `open_store`.
+CONTRIBUTING.md explains how to add a provider.
 """
 
 from __future__ import annotations
@@ -23,13 +24,13 @@ __all__ = ["expiries_of_credentials", "load_adapter", "login_in_words", "open_st
 
 
 def load_adapter(provider: Provider) -> StoreAdapter:
-    """Load the provider's module `open`. A run loads no other store."""
+    """Import the provider's `open` module and return its adapter. Other providers stay unloaded."""
     adapter: StoreAdapter = import_module(f"{__name__}.{provider}.open").ADAPTER
     return adapter
 
 
 def login_in_words(target: Target, credentials: Mapping[str, str]) -> str:
-    """Name the identity that `open_store` would use: "the AWS profile team-a". Empty for a folder.
+    """Describe the identity that `open_store` would use: "the AWS profile team-a". Empty for a folder.
 
     Raises ConfigurationError as `open_store` does.
     """
@@ -38,24 +39,28 @@ def login_in_words(target: Target, credentials: Mapping[str, str]) -> str:
 
 
 def expiries_of_credentials(target: Target, credentials: Mapping[str, str]) -> tuple[Expiry, ...]:
-    """When the credentials of `open_store` end. Raises ConfigurationError as it does."""
-    found = find_credentials(credentials)
-    # Nothing says which CA of several the store uses. After the last one, none is left.
-    last = max((each.end for each in validities(found.get("caCert", ""))), default=None)
-    own = load_adapter(target.provider).expiries(target, found)
-    return own + expiry_of(Credential.STORE_CA, None if target.insecure_skip_verify else last)
+    """Return the expiries of the storage credentials and CA. Raises ConfigurationError like `open_store`."""
+    recognized = find_credentials(credentials)
+    # It is unknown which of several CAs the store uses, so report when the last one expires.
+    last_ca_expiry = max(
+        (validity.end for validity in validities(recognized.get("caCert", ""))), default=None
+    )
+    provider_expiries = load_adapter(target.provider).expiries(target, recognized)
+    return provider_expiries + expiry_of(
+        Credential.STORE_CA, None if target.insecure_skip_verify else last_ca_expiry
+    )
 
 
 def open_store(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> Store:
     """Open the store of this target; nothing is read, written or sent yet.
 
     Args:
-        target: where, and how.
+        target: the store's location and options.
         credentials: the files of a Secret by name, or an environment. Other names are ignored.
-        again: reads the same credentials again, where they may be replaced while the store is in use.
+        reload: rereads the credentials, if they may be rotated while the store is in use.
 
     Raises:
-        ConfigurationError: the target or the credentials cannot work.
+        ConfigurationError: the target or the credentials are invalid.
     """
     if (
         credentials.get(NAMES_ENDPOINT)

@@ -1,4 +1,4 @@
-"""The record in which the package of a provider offers its store."""
+"""The entry points that each storage provider's package exports."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from bao_backup.ports import Store
 
 
 class StoreAdapter(NamedTuple):
-    """What `open.py` in the package of a provider defines as `ADAPTER`.
+    """A provider's entry points. Its `open.py` defines an instance named `ADAPTER`.
 
-    Credentials are from `core.storage.find_credentials`. The functions raise ConfigurationError.
+    Credentials are from `core.storage.settings.find_credentials`. The functions raise ConfigurationError.
     """
 
-    #: Opens the store; nothing is sent yet. The last argument reads the credentials again.
+    #: Opens the store without sending anything. The last argument reloads the credentials.
     open: Callable[[Target, Mapping[str, str], Again | None], Store]
     #: Names the identity that `open` would use. The last argument is the action, for errors.
     login_in_words: Callable[[Target, Mapping[str, str], str], str] = lambda *_: ""
-    #: When these credentials end, as far as they say it themselves.
+    #: Returns when the credentials expire, if they contain that information.
     expiries: Callable[[Target, Mapping[str, str]], tuple[Expiry, ...]] = lambda *_: ()

@@ -1,6 +1,6 @@
-"""Reads storage credentials from one file: variables, AWS profiles, or a key as a cloud's console saves it.
+"""Parses a storage credentials file: variables, AWS profiles, or a key downloaded from a cloud console.
 
-No error shows a value.
+Errors never include a value from the file.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from bao_backup.core.assignments import Assignment, UnclearLineError, read_assig
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import KNOWN_CREDENTIALS
 
-#: Stands among the credentials of a file that names its store, too. No variable has this name.
+#: The entry under which a file's endpoint is returned with its credentials. No variable can have this name.
 NAMES_ENDPOINT = "the file's endpoint"
 
 _FORMS = "use NAME=VALUE lines, an AWS credentials file, or a folder with one file for each credential"
@@ -20,12 +20,12 @@ _SECTION = re.compile(r"\[\s*(?:profile\s+)?([^\]]+?)\s*\](?:\s*[#;].*)?")
 _ENDPOINTS = ("AWS_ENDPOINT_URL", "AWS_ENDPOINT_URL_S3", "ENDPOINT_URL")
 _NAMES = {name.upper(): name for name in KNOWN_CREDENTIALS} | dict.fromkeys(_ENDPOINTS, NAMES_ENDPOINT)
 
-#: The number of a line, and what it assigns.
+#: A line number, and an assignment on that line.
 _Line = tuple[int, Assignment]
 
 
 def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
-    """The known credentials in a file, by name. Raises ConfigurationError.
+    """Return the recognized credentials in a file, by name. Raises ConfigurationError.
 
     Args:
         text: the file's content.
@@ -36,22 +36,23 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
         if not re.search(r'"type"\s*:', text):
             raise ConfigurationError(doing, "the file is JSON, but not a Google Cloud key", hint=_FORMS)
         return {"credentials.json": text}
-    if table := re.fullmatch(r"Access key ID,Secret access key\n([^,\n]+),([^,\n]+)", text.strip()):
-        return {"accessKeyId": table[1], "secretAccessKey": table[2]}
+    if csv_match := re.fullmatch(r"Access key ID,Secret access key\n([^,\n]+),([^,\n]+)", text.strip()):
+        return {"accessKeyId": csv_match[1], "secretAccessKey": csv_match[2]}
     sections: dict[str, list[_Line]] = {}
     section = ""
-    for number, line in enumerate((line.strip() for line in text.split("\n")), 1):
+    for number, raw_line in enumerate(text.split("\n"), 1):
+        line = raw_line.strip()
         if header := _SECTION.fullmatch(line):
             section = header[1]
             sections.setdefault(section, [])
         elif not line.startswith(("#", ";")):
-            found = _assignments(line, number, doing, in_profile=bool(section))
-            if found:
-                sections.setdefault(section, []).extend((number, each) for each in found)
+            assignments = _assignments(line, number, doing, in_profile=bool(section))
+            if assignments:
+                sections.setdefault(section, []).extend((number, assignment) for assignment in assignments)
     if set(sections) <= {""}:
         return _values_of(sections.get("", ()), doing)
     lines = sections[_choose(profile, [name for name in sections if name], doing)]
-    if any(each.name == "role_arn" for _, each in lines):
+    if any(assignment.name == "role_arn" for _, assignment in lines):
         hint = "remove --credentials, and set AWS_PROFILE to the profile"
         raise ConfigurationError(
             doing, "the profile assumes a role, but only static keys are supported in this file", hint=hint
@@ -60,7 +61,7 @@ def parse_credentials(text: str, profile: str, doing: str) -> dict[str, str]:
 
 
 def _assignments(line: str, number: int, doing: str, *, in_profile: bool) -> list[Assignment]:
-    """What a line assigns. One that is not understood is an error only if it names a credential."""
+    """Return the assignments on a line. A malformed line is an error only if it mentions a credential."""
     try:
         return read_assignments(line, in_profile=in_profile)
     except UnclearLineError as error:
@@ -71,6 +72,7 @@ def _assignments(line: str, number: int, doing: str, *, in_profile: bool) -> lis
 
 
 def _choose(profile: str, names: list[str], doing: str) -> str:
+    """Return the requested profile, or by default the only one or `default`. Raises ConfigurationError."""
     wanted = profile or (names[0] if len(names) == 1 else "default")
     if wanted not in names:
         why = f"the profile {wanted} was not found, only {', '.join(names[:10])}"
@@ -79,23 +81,24 @@ def _choose(profile: str, names: list[str], doing: str) -> str:
 
 
 def _values_of(lines: Iterable[_Line], doing: str) -> dict[str, str]:
+    """Return the credentials that the lines assign, rejecting shell expansions and conflicting values."""
     values: dict[str, str] = {}
-    for number, (written, value, refers) in lines:
-        name = _NAMES.get(written.upper())
+    for number, (variable, value, has_expansion) in lines:
+        name = _NAMES.get(variable.upper())
         if name is None:
             continue
         if name == NAMES_ENDPOINT:
             values[name] = values.get(name) or value
             continue
-        if refers:
-            why = f"{written} in line {number} refers to a variable or a command"
+        if has_expansion:
+            why = f"{variable} in line {number} refers to a variable or a command"
             raise ConfigurationError(
                 doing, why, hint="use the literal value, or source the file in your shell"
             )
         if values.setdefault(name, value) != value:
             raise ConfigurationError(
                 doing,
-                f"line {number} sets {written} again, to a different value",
+                f"line {number} sets {variable} again, to a different value",
                 hint="keep only one of the lines",
             )
     return values

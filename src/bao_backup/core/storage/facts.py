@@ -11,28 +11,30 @@ from bao_backup.core.values import Value
 class UnknownFact(StrEnum):
     """The reason why a fact is unknown."""
 
-    #: The identity has no right to read it.
+    #: The identity has no permission to read it.
     NOT_PERMITTED = "NotPermitted"
     #: The store does not have this feature, or does not report it.
     NOT_OFFERED = "NotOffered"
 
 
 #: A lifecycle rule may be limited to objects with this tag and value. `pin` changes the value.
-EXPIRY_TAG, EXPIRES, PINNED = "bao-backup-expires", "true", "pinned"
+EXPIRY_TAG = "bao-backup-expires"
+EXPIRES = "true"
+PINNED = "pinned"
 
 
 class SparedPins(StrEnum):
-    """The pinned backups that `pin` exempts from a rule."""
+    """Which pinned backups `pin` can exempt from a lifecycle rule."""
 
     NONE = "None"
-    #: By a hold of the store, which has no end.
+    #: Those pinned indefinitely. They get an object hold, which never expires.
     ENDLESS = "Endless"
-    #: By the value of `EXPIRY_TAG`.
+    #: All of them, by changing the value of `EXPIRY_TAG`.
     ALL = "All"
 
 
 class ExpiryRule(Value, frozen=True, kw_only=True):
-    """A rule of the store that deletes or archives objects, or deletes unfinished uploads."""
+    """A lifecycle rule that deletes or archives objects, or deletes unfinished uploads."""
 
     id: str = ""
     #: The key prefix of the objects. Empty: all objects.
@@ -40,28 +42,28 @@ class ExpiryRule(Value, frozen=True, kw_only=True):
     days: int
     #: Whether the rule only applies to some tags, sizes or classes.
     conditional: bool = False
-    #: It acts by this date, whatever the age of the objects. `days` is 0 then.
+    #: The date on which the rule acts, regardless of an object's age. If it is set, `days` is 0.
     date: str = ""
     #: The archive class that it moves objects to. Empty: it deletes them.
     archive: str = ""
     spares: SparedPins = SparedPins.NONE
 
     def concerns(self, beginning: str) -> bool:
-        """Whether the rule may concern objects with this prefix."""
+        """Return whether the rule may apply to objects with this prefix."""
         return beginning.startswith(self.prefix) or self.prefix.startswith(beginning)
 
     @property
     def words(self) -> str:
-        """The rule, for people."""
-        named = f"the rule {self.id}" if self.id else "a rule"
+        """A human-readable description of the rule."""
+        subject = f"the rule {self.id}" if self.id else "a rule"
         objects = "some objects" if self.conditional else "objects"
-        does = f"moves {objects} to {self.archive}" if self.archive else f"removes {objects}"
+        action = f"moves {objects} to {self.archive}" if self.archive else f"removes {objects}"
         when = f"starting on {self.date}" if self.date else f"after {count_in_words(self.days, 'day')}"
-        return f"{named} {does} {when}"
+        return f"{subject} {action} {when}"
 
 
 class StoreFacts(Value, frozen=True, kw_only=True):
-    """The present facts of one bucket, container or folder."""
+    """The current configuration and state of a bucket, container or folder."""
 
     #: Whether deleted and replaced objects stay as old versions.
     versioning: bool | UnknownFact = UnknownFact.NOT_OFFERED
@@ -69,8 +71,8 @@ class StoreFacts(Value, frozen=True, kw_only=True):
     lock: bool | UnknownFact = UnknownFact.NOT_OFFERED
     #: The default lock of new objects, as text. Empty: none.
     lock_default: str = ""
-    #: For stores that hide a locked object in place of deleting it: whether this one is known to lock, and
-    #: whether it denied reading the lock of an object that was just written.
+    #: For stores that hide a locked object instead of deleting it: whether this store is known to lock
+    #: objects, and whether it denied reading the lock of a newly written one.
     locks_expected: bool = False
     locks_unreadable: bool = False
     #: The rules that delete or archive current objects.

@@ -1,7 +1,4 @@
-"""An object in a store, as the store describes it.
-
-The small objects that checks and runs write to test a store.
-"""
+"""The metadata of stored objects, and the probe objects that checks and runs write to test a store."""
 
 from __future__ import annotations
 
@@ -11,7 +8,7 @@ from datetime import datetime
 from bao_backup.core.storage.settings import check_prefix
 from bao_backup.core.values import Value
 
-#: The content of a probe: an explanation for people who find one.
+#: The content of a probe: an explanation for anyone who finds one.
 PROBE = b"Written by bao-backup check, which removes it again. It may be deleted at any time.\n"
 
 _PROBE = re.compile(r"\.bao-backup-check-[0-9a-f]{8}(?:-stream)?")
@@ -25,22 +22,22 @@ class Stored(Value, frozen=True, kw_only=True):
     modified: datetime
     etag: str | None = None
     version: str | None = None
-    #: The end of the object's lock. Only for an object that was just sent, if the target sets locks.
+    #: When the object's lock expires. Only set for a newly uploaded object, if the target locks objects.
     locked_until: datetime | None = None
-    #: Whether it must be thawed before it can be read. Only `Store.list_tiers` tells.
+    #: Whether it must be thawed before it can be read. Only `Store.list_tiers` reports this.
     archived: bool = False
 
 
 def probe_keys(prefix: str, number: int) -> tuple[str, str]:
-    """The keys of a check's two probes: a small object, and a streamed one.
+    """Return the keys of a check's two probes: a small object, and a streamed one.
 
-    Probes have other names than backups, so listings never confuse them. `number` has at most 32 bits.
+    Probes are named differently from backups, so listings never confuse them. `number` has at most 32 bits.
     """
     key = f"{check_prefix(prefix)}/.bao-backup-check-{number:08x}"
     return key, f"{key}-stream"
 
 
 def is_probe(key: str, prefix: str) -> bool:
-    """Whether this is the key of any check's probe directly in the folder `prefix`."""
+    """Return whether `key` names a probe directly in the folder `prefix`."""
     folder, _, name = key.rpartition("/")
     return folder == prefix and _PROBE.fullmatch(name) is not None

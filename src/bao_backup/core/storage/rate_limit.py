@@ -1,6 +1,6 @@
-"""A bandwidth limit: a token bucket that returns the time to wait before the next bytes.
+"""A token bucket for limiting bandwidth.
 
-It is a decision without a clock, so it stays in the core although only one flow uses it.
+It only computes delays and reads no clock, so it belongs in the core although only one flow uses it.
 """
 
 from __future__ import annotations
@@ -13,15 +13,15 @@ class RateLimit:
     """
 
     def __init__(self, rate: int, burst: int) -> None:
-        """`rate` is in bytes per second. `burst` is in bytes: they can pass at once after a pause."""
+        """`rate` is in bytes per second. `burst` is the bytes that may pass without delay after idling."""
         self._rate = rate
         self._burst = burst
-        #: How many bytes may pass, and the time of this value. Negative after too many bytes.
+        #: The bytes available as of `_updated_at`. Negative when the bucket is overdrawn.
         self._left = float(burst)
         self._at: float | None = None
 
     def wait_for(self, size: int, now: float) -> float:
-        """Seconds to wait before `size` bytes may pass. The bytes count as sent at once."""
+        """Take `size` bytes from the bucket, and return the seconds to wait before sending them."""
         if self._at is not None:
             self._left = min(self._burst, self._left + (now - self._at) * self._rate)
         self._at = now

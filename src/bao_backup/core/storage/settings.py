@@ -1,9 +1,7 @@
-"""The names of storage credentials, and the valid keys of objects.
+"""Settings shared by all stores: limits, credential names, object key validation and lock modes.
 
-Sources: the keys of the credentials Secret, as the existing OpenBao operator defines them, and the
-environment variables of the clouds' own tools.
-
-Options of a target beyond storing bytes.
+The credential names are the keys of the credentials Secret, as the existing OpenBao operator defines them,
+and the environment variables of the clouds' own tools.
 """
 
 from __future__ import annotations
@@ -27,13 +25,13 @@ MAX_SEGMENT_BYTES = 255
 #: Seconds without progress after which an upload counts as abandoned and may be removed.
 DEAD_AFTER = 24 * 3600.0
 
-#: The variable that allows the cloud logins of a person. Commands that a person runs set it.
+#: The variable that allows using a user's own cloud login. Interactive commands set it.
 USER_LOGIN = "BAO_BACKUP_CLOUD_LOGIN"
 
-#: The names of credentials: our name -> all accepted names.
+#: A credential's canonical name -> all of its accepted spellings.
 CREDENTIAL_NAMES: Mapping[str, tuple[str, ...]] = {
     "caCert": ("caCert",),
-    **{name: each for provider in Provider for name, each in provider.facts.credentials.items()},
+    **{name: spellings for provider in Provider for name, spellings in provider.facts.credentials.items()},
 }
 #: All accepted names.
 KNOWN_CREDENTIALS = frozenset(name for names in CREDENTIAL_NAMES.values() for name in names)
@@ -53,33 +51,34 @@ class CredentialFiles(Value, frozen=True, kw_only=True, forbid_unknown_fields=Tr
 
 
 def find_credentials(given: Mapping[str, str]) -> dict[str, str]:
-    """Find the credentials in a Secret's files or an environment, and return them under our names.
+    """Return the credentials in a Secret's files or in an environment, under their canonical names.
 
-    White space around a value is removed, since files often end with a line end. Empty values are ignored.
+    Values are stripped of whitespace, since files often end with a newline. Empty values are ignored.
 
     Raises:
         ConfigurationError: a credential has two names with different values.
     """
-    found: dict[str, str] = {}
+    credentials: dict[str, str] = {}
     for name, spellings in CREDENTIAL_NAMES.items():
         values = [(spelling, given[spelling].strip()) for spelling in spellings if spelling in given]
         values = [(spelling, value) for spelling, value in values if value]
         if not values:
             continue
-        first, found[name] = values[0]
-        for other, value in values[1:]:
+        first_spelling, first_value = values[0]
+        credentials[name] = first_value
+        for other_spelling, value in values[1:]:
             # As in the AWS tools, the region takes precedence over the default region.
-            if value != found[name] and other != "AWS_DEFAULT_REGION":
+            if value != first_value and other_spelling != "AWS_DEFAULT_REGION":
                 raise ConfigurationError(
                     "read the storage credentials",
-                    f"{first} and {other} are set to different values",
+                    f"{first_spelling} and {other_spelling} are set to different values",
                     hint="keep only one of them",
                 )
-    return found
+    return credentials
 
 
 def check_key(key: str) -> str:
-    """Check that every store can hold an object under exactly this key. Returns the key.
+    """Validate that every store can hold an object under exactly this key, and return the key.
 
     Raises:
         ConfigurationError: the key is empty, absolute, leaves the folder, or has control characters.
@@ -95,7 +94,10 @@ def check_key(key: str) -> str:
 
 
 def check_kept(key: str, refuses: str) -> str:
-    """Check that a store with the trait `refuses` does not change the key. Raises as `check_key`."""
+    """Validate a key like `check_key`, and also reject one that the store would alter.
+
+    `altered_key_pattern` comes from the store's `StoreTraits`.
+    """
     if refuses and re.search(refuses, key):
         raise ConfigurationError(
             f"use the object key {key!r}",
@@ -106,12 +108,13 @@ def check_kept(key: str, refuses: str) -> str:
 
 
 def check_prefix(prefix: str) -> str:
-    """Check a folder's prefix, and return it without surrounding slashes. "" means everything."""
-    inner = prefix.strip("/")
-    return check_key(inner) if inner else ""
+    """Validate a folder's prefix, and return it without surrounding slashes. "" means everything."""
+    stripped = prefix.strip("/")
+    return check_key(stripped) if stripped else ""
 
 
 def _fault_of(key: str) -> str:
+    """Return why a key is invalid, or "" if it is valid."""
     if not key:
         return "the key is empty"
     if any(ord(c) < 32 or 0x7F <= ord(c) < 0xA0 or 0xD800 <= ord(c) < 0xE000 for c in key):
@@ -129,8 +132,8 @@ def _fault_of(key: str) -> str:
 class LockMode(StrEnum):
     """The mode of an object lock, in S3's terms.
 
-    GOVERNANCE, in other clouds `Unlocked`: people with a special right can end the lock early.
-    COMPLIANCE is their `Locked`: nobody can end it early, and it can only be extended.
+    GOVERNANCE (`Unlocked` in other clouds): users with a special permission can remove the lock early.
+    COMPLIANCE (`Locked`): nobody can remove it early, and it can only be extended.
     """
 
     GOVERNANCE = "GOVERNANCE"

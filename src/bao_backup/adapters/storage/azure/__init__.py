@@ -1,4 +1,4 @@
-"""Azure Blob Storage: target and credentials in, an open container out.
+"""The store adapter for Azure Blob Storage.
 
 Never uses credentials of this machine that the target does not allow. Start with `open`.
 """

@@ -41,7 +41,7 @@ _CODES: tuple[CodeRow, ...] = (
         "not well formed",
     ),
     *rows(403, _NOT_ACCEPTED, "AuthenticationFailed"),
-    # Azurite's code for wrong keys and for signatures that have ended.
+    # Azurite's code for wrong keys and expired signatures.
     CodeRow(403, "AuthorizationFailure", _NOT_ACCEPTED, "failed to authenticate"),
     CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, "expired"),
     CodeRow(401, "InvalidAuthenticationInfo", m.EXPIRED, "Lifetime validation failed"),

@@ -1,4 +1,4 @@
-"""Authorizes requests to Azure's storage, from the library and from this program.
+"""Authorizes requests to Azure Blob Storage, both obstore's and our own.
 
 Source: Azure Storage REST API Reference, "Authorize with Shared Key".
 """
@@ -25,17 +25,17 @@ VERSION = "2021-12-02"
 
 
 class Bearer(NamedTuple):
-    """A token of Microsoft Entra ID."""
+    """A Microsoft Entra ID access token."""
 
     token: str
 
 
 class GrantedAccess(NamedTuple):
-    """An access, with the time when it expires. None if it does not expire, or if that is unknown."""
+    """A key, SAS or token, with its expiry. `expires` is None if it never expires, or if that is unknown."""
 
     access: AccountKey | SharedAccess | Bearer
     expires: datetime | None
-    #: The URL of the metadata service, if that of a virtual machine gave it.
+    #: The URL of the virtual machine's metadata service, if the token came from there.
     machine: str = ""
 
     @property
@@ -45,10 +45,10 @@ class GrantedAccess(NamedTuple):
 
 
 class AzureCredentialProvider(CredentialCache[GrantedAccess]):
-    """One identity's access. The library may call it for each request, from any thread."""
+    """Caches the credential of one identity. obstore may call it for each request, from any thread."""
 
     def __call__(self) -> AzureCredential:
-        """The access in the form that the library expects. Raises StorageError if there is none."""
+        """Return the credential in obstore's format. Raises StorageError if there is none."""
         granted = self.current()
         match granted.access:
             case AccountKey(key):
@@ -60,13 +60,13 @@ class AzureCredentialProvider(CredentialCache[GrantedAccess]):
 
 
 class AuthorizedRequest(NamedTuple):
-    """A request to authorize; the URL is escaped and has no query."""
+    """A request that is not yet authorized. The URL is percent-encoded and has no query."""
 
     method: str
     url: str
-    #: Names and values as they are.
+    #: Names and values, not percent-encoded.
     query: Mapping[str, str] = MappingProxyType({})
-    #: By their names in lower case, all of which begin with x-ms-.
+    #: Keyed by lowercase name. All names start with x-ms-.
     headers: Mapping[str, str] = MappingProxyType({})
     #: The request only applies to a blob with this ETag. Empty: to any blob.
     etag: str = ""
@@ -77,27 +77,40 @@ class AuthorizedRequest(NamedTuple):
 def authorized(
     access: AccountKey | SharedAccess | Bearer, account: str, asked: AuthorizedRequest, moment: datetime
 ) -> tuple[str, Mapping[str, str]]:
-    """The URL with its query, and the headers, of a request."""
+    """Return the full URL and the headers of a request, with the SAS, token or signature added."""
     # The signature of a write includes the content type.
-    kind = "" if asked.method == "DELETE" else "application/xml" if asked.body else "application/octet-stream"
-    given = {"x-ms-date": f"{moment:%a, %d %b %Y %H:%M:%S} GMT", "x-ms-version": VERSION, **asked.headers}
-    headers = {name: given[name] for name in sorted(given)}
+    if asked.method == "DELETE":
+        content_type = ""
+    elif asked.body:
+        content_type = "application/xml"
+    else:
+        content_type = "application/octet-stream"
+    common_headers = {"x-ms-date": f"{moment:%a, %d %b %Y %H:%M:%S} GMT", "x-ms-version": VERSION}
+    ms_headers = dict(sorted({**common_headers, **asked.headers}.items()))
     query = urlencode(asked.query, quote_via=quote)
-    typed = {**headers, "Content-Type": kind} if kind else headers
+    headers = dict(ms_headers)
+    if content_type:
+        headers["Content-Type"] = content_type
     if asked.etag:
-        typed = {**typed, "If-Match": asked.etag}
+        headers["If-Match"] = asked.etag
     match access:
         case SharedAccess(token):
-            return f"{asked.url}?{'&'.join(part for part in (query, token) if part)}", typed
+            return f"{asked.url}?{'&'.join(part for part in (query, token) if part)}", headers
         case Bearer(token):
-            typed = {**typed, "Authorization": f"Bearer {token}"}
+            headers["Authorization"] = f"Bearer {token}"
         case AccountKey(key):
-            lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-            resource = f"/{account}{urlsplit(asked.url).path}" + "".join(
+            canonical_headers = "".join(f"{name}:{value}\n" for name, value in ms_headers.items())
+            canonical_resource = f"/{account}{urlsplit(asked.url).path}" + "".join(
                 f"\n{name}:{asked.query[name]}" for name in sorted(asked.query)
             )
             length = len(asked.body) or ""
-            text = f"{asked.method}\n\n\n{length}\n\n{kind}\n\n\n{asked.etag}\n\n\n\n{lines}{resource}"
-            signature = base64.b64encode(hmac.digest(base64.b64decode(key), text.encode(), "sha256"))
-            typed = {**typed, "Authorization": f"SharedKey {account}:{signature.decode()}"}
-    return (f"{asked.url}?{query}" if query else asked.url), typed
+            string_to_sign = (
+                f"{asked.method}\n\n\n{length}\n\n{content_type}\n\n\n{asked.etag}\n\n\n\n"
+                f"{canonical_headers}{canonical_resource}"
+            )
+            signature = base64.b64encode(
+                hmac.digest(base64.b64decode(key), string_to_sign.encode(), "sha256")
+            )
+            headers["Authorization"] = f"SharedKey {account}:{signature.decode()}"
+    url = f"{asked.url}?{query}" if query else asked.url
+    return url, headers

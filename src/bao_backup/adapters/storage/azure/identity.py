@@ -27,7 +27,7 @@ from bao_backup.core.storage.settings import find_credentials
 from bao_backup.user_input import LIST, load_json, read_text
 
 AUTHORITY = "https://login.microsoftonline.com"
-#: Where a machine of Azure gets its identity (Azure Instance Metadata Service).
+#: The Azure Instance Metadata Service, which provides a machine's identity.
 MACHINE = "http://169.254.169.254"
 AZ = "the Azure CLI login"
 SUFFIX = "core.windows.net"
@@ -35,14 +35,19 @@ REMEDY = (
     "set accountKey, connectionString, sasToken or clientSecret in the credentials, or give the pod or "
     "machine a workload identity or managed identity"
 )
-#: The variables that AKS sets in a pod, and people on a machine.
+#: The credential variables that AKS sets in a pod, or a user on a machine.
 VARIABLES = (
-    *("AZURE_STORAGE_KEY", "AZURE_STORAGE_CONNECTION_STRING", "AZURE_STORAGE_SAS_TOKEN"),
-    *("AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_CLIENT_SECRET"),
+    "AZURE_STORAGE_KEY",
+    "AZURE_STORAGE_CONNECTION_STRING",
+    "AZURE_STORAGE_SAS_TOKEN",
+    "AZURE_CLIENT_ID",
+    "AZURE_TENANT_ID",
+    "AZURE_CLIENT_SECRET",
 )
 #: Settings that are not secret. They may come from the environment even if the secret does not.
 IDS = ("clientId", "tenantId")
-_CERTIFICATE, _TOKEN_FILE = "AZURE_CLIENT_CERTIFICATE_PATH", "AZURE_FEDERATED_TOKEN_FILE"
+_CERTIFICATE = "AZURE_CLIENT_CERTIFICATE_PATH"
+_TOKEN_FILE = "AZURE_FEDERATED_TOKEN_FILE"  # noqa: S105 - the name of a variable
 
 
 class AccountKey(NamedTuple):
@@ -52,7 +57,7 @@ class AccountKey(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people, without the key."""
+        """The identity's name in messages, without the key."""
         return "an account key"
 
 
@@ -63,19 +68,19 @@ class SharedAccess(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people, without the signature."""
+        """The identity's name in messages, without the signature."""
         return "a shared access signature"
 
     @property
     def end(self) -> datetime | None:
-        """When it or its delegation key expires. None if only a stored access policy says that."""
-        ends = []
+        """When the SAS or its delegation key expires. None if only a stored access policy defines that."""
+        expiries = []
         for name, value in parse_qsl(self.token):
             if name in {"se", "ske"}:
-                with suppress(ValueError):  # the service refuses it, and says why
-                    end = datetime.fromisoformat(value)
-                    ends.append(end.replace(tzinfo=end.tzinfo or UTC))
-        return min(ends, default=None)
+                with suppress(ValueError):  # the service will reject an invalid time, with a reason
+                    expiry = datetime.fromisoformat(value)
+                    expiries.append(expiry.replace(tzinfo=expiry.tzinfo or UTC))
+        return min(expiries, default=None)
 
 
 class ClientSecret(NamedTuple):
@@ -88,12 +93,12 @@ class ClientSecret(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people, without the secret."""
+        """The identity's name in messages, without the secret."""
         return f"a client secret of the application {self.client}"
 
 
 class ClientCertificate(NamedTuple):
-    """An application with a certificate and its key in this file, which is read again each time."""
+    """An application with its certificate and key in `file`, which is reread for each login."""
 
     authority: str
     tenant: str
@@ -105,12 +110,12 @@ class ClientCertificate(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people, without the password."""
+        """The identity's name in messages, without the password."""
         return f"a certificate of the application {self.client}"
 
 
 class FederatedToken(NamedTuple):
-    """An application that trusts the issuer of the token in this file, which is read again each time."""
+    """An application that trusts the issuer of the token in `token_file`, which is reread for each login."""
 
     authority: str
     tenant: str
@@ -119,12 +124,12 @@ class FederatedToken(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return f"the application {self.client} with a federated token"
 
 
 class ManagedIdentity(NamedTuple):
-    """The identity of this machine or container, from a service beside it."""
+    """The identity of this machine or container, from its local metadata service."""
 
     url: str
     #: The client id of one of its identities. Empty: the only one, or the system-assigned one.
@@ -134,19 +139,19 @@ class ManagedIdentity(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return "the managed identity"
 
 
 class AzLogin(NamedTuple):
-    """The login of a person by `az login`, if `user_login` allows it, and the machine's identity."""
+    """A user's `az login`, if `user_login` allows it, combined with the managed identity."""
 
-    #: It comes first if it is named by a client id. Each stands in for the other.
+    #: Tried first if it has a client ID. Each of the two is the fallback for the other.
     machine: ManagedIdentity
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The names of both identities for messages, in the order in which they are tried."""
         names = (AZ, self.machine.in_words)
         return ", falling back to ".join(names[::-1] if self.machine.client else names)
 
@@ -169,36 +174,42 @@ def choose_account(
     """Choose the account and the identity. Reads no token, and sends no request.
 
     Args:
-        target: of the store.
-        credentials: as `core.storage.find_credentials` gives them.
+        target: the store's location and options.
+        credentials: from `core.storage.settings.find_credentials`.
         environment: Azure's own variables, for settings that the credentials do not have.
         doing: the action, for errors.
 
     Raises ConfigurationError if settings are missing, malformed or contradictory.
     """
-    of_environment = find_credentials({name: environment[name] for name in VARIABLES if name in environment})
+    from_environment = find_credentials(
+        {name: environment[name] for name in VARIABLES if name in environment}
+    )
     if _given(credentials):
-        of_environment = {name: of_environment[name] for name in IDS if name in of_environment}
-    given = {**of_environment, **credentials}
-    text = given.get("connectionString", "")
-    parts = parse_connection_string(text, doing) if text else {}
-    identity = _explicit(given, parts, environment, doing) or ambient_identity(given, environment, doing)
-    name = _name(target, parts, environment, doing)
-    url = target.endpoint or parts.get("blobendpoint", "") or _default_url(name, parts)
+        from_environment = {name: from_environment[name] for name in IDS if name in from_environment}
+    merged = {**from_environment, **credentials}
+    connection_string = merged.get("connectionString", "")
+    connection_fields = parse_connection_string(connection_string, doing) if connection_string else {}
+    identity = _explicit(merged, connection_fields, environment, doing) or ambient_identity(
+        merged, environment, doing
+    )
+    name = _name(target, connection_fields, environment, doing)
+    url = (
+        target.endpoint or connection_fields.get("blobendpoint", "") or _default_url(name, connection_fields)
+    )
     split_endpoint(url, ENDPOINT if target.endpoint else "the endpoint in connectionString")
     return StorageAccount(name, url.rstrip("/"), identity)
 
 
 def parse_connection_string(text: str, doing: str) -> dict[str, str]:
-    """Its fields by their names in lower case: "AccountName=...;AccountKey=...;..." taken apart.
+    """Parse "AccountName=...;AccountKey=...;..." into its fields, keyed by lowercase name.
 
     Raises ConfigurationError if a field has no value or occurs twice. The error does not repeat the text.
     """
     fields: dict[str, str] = {}
     for part in filter(None, (part.strip() for part in text.split(";"))):
-        name, is_field, value = part.partition("=")
+        name, separator, value = part.partition("=")
         name = name.strip().lower()
-        if not is_field or not name.isalnum() or name in fields:
+        if not separator or not name.isalnum() or name in fields:
             raise ConfigurationError(
                 doing,
                 "connectionString is invalid",
@@ -216,29 +227,32 @@ def _given(credentials: Mapping[str, str]) -> bool:
 def _explicit(
     given: Mapping[str, str], parts: Mapping[str, str], environment: Mapping[str, str], doing: str
 ) -> Identity | None:
-    """The identity from the given credentials. Only one may be given."""
-    found: dict[str, Identity] = {}
+    """Return the identity in the credentials, if any. Raises ConfigurationError if there are several."""
+    identities: dict[str, Identity] = {}
     if key := given.get("accountKey"):
-        found["accountKey"] = AccountKey(_checked_key(key, doing))
+        identities["accountKey"] = AccountKey(_checked_key(key, doing))
     if token := given.get("sasToken"):
-        found["sasToken"] = SharedAccess(_checked_signature(token, doing))
+        identities["sasToken"] = SharedAccess(_checked_signature(token, doing))
     if secret := given.get("clientSecret"):
-        found["clientSecret"] = ClientSecret(*_application(given, "clientSecret", environment, doing), secret)
-    if parts:
-        found["connectionString"] = _of_connection_string(parts, doing)
-    if len(found) > 1:
-        raise ConfigurationError(
-            doing, f"{' and '.join(found)} cannot be used together", hint="keep only one of them"
+        identities["clientSecret"] = ClientSecret(
+            *_application(given, "clientSecret", environment, doing), secret
         )
-    return next(iter(found.values()), None)
+    if parts:
+        identities["connectionString"] = _of_connection_string(parts, doing)
+    if len(identities) > 1:
+        raise ConfigurationError(
+            doing, f"{' and '.join(identities)} cannot be used together", hint="keep only one of them"
+        )
+    return next(iter(identities.values()), None)
 
 
 def _of_connection_string(parts: Mapping[str, str], doing: str) -> AccountKey | SharedAccess:
-    key, signature = parts.get("accountkey"), parts.get("sharedaccesssignature")
+    key = parts.get("accountkey")
+    signature = parts.get("sharedaccesssignature")
     if bool(key) == bool(signature):
-        said = "both AccountKey and" if key else "neither AccountKey nor"
+        conflict = "both AccountKey and" if key else "neither AccountKey nor"
         raise ConfigurationError(
-            doing, f"connectionString has {said} SharedAccessSignature", hint="set exactly one of them"
+            doing, f"connectionString has {conflict} SharedAccessSignature", hint="set exactly one of them"
         )
     if key:
         return AccountKey(_checked_key(key, doing))
@@ -248,54 +262,61 @@ def _of_connection_string(parts: Mapping[str, str], doing: str) -> AccountKey | 
 def ambient_identity(
     given: Mapping[str, str], environment: Mapping[str, str], doing: str
 ) -> Application | AzLogin | ManagedIdentity:
-    """The identity of the environment. `given` may have clientId and tenantId."""
-    file = environment.get(_CERTIFICATE, "").strip()
-    if file and all(name in given for name in IDS) and _is_chosen(environment, "prod", "environment"):
+    """Return the identity that the environment provides. `credentials` may set clientId and tenantId."""
+    certificate_file = environment.get(_CERTIFICATE, "").strip()
+    if (
+        certificate_file
+        and all(name in given for name in IDS)
+        and _is_chosen(environment, "prod", "environment")
+    ):
         password = environment.get("AZURE_CLIENT_CERTIFICATE_PASSWORD", "")
         with_chain = bool(environment.get("AZURE_CLIENT_SEND_CERTIFICATE_CHAIN"))
         return ClientCertificate(
-            *_application(given, _CERTIFICATE, environment, doing), file, password, with_chain
+            *_application(given, _CERTIFICATE, environment, doing), certificate_file, password, with_chain
         )
-    # To the library, a federated token is also a managed identity.
-    file = environment.get(_TOKEN_FILE, "").strip()
-    if file and _is_chosen(environment, "prod", "workloadidentity", "managedidentity"):
-        return FederatedToken(*_application(given, _TOKEN_FILE, environment, doing), file)
-    client = given.get("clientId", "")
+    # azure-identity also treats a federated token as a managed identity.
+    token_file = environment.get(_TOKEN_FILE, "").strip()
+    if token_file and _is_chosen(environment, "prod", "workloadidentity", "managedidentity"):
+        return FederatedToken(*_application(given, _TOKEN_FILE, environment, doing), token_file)
+    client_id = given.get("clientId", "")
     url = environment.get("IDENTITY_ENDPOINT", "").strip()
     header = environment.get("IDENTITY_HEADER", "").strip()
     if url and header:
         split_endpoint(url, "IDENTITY_ENDPOINT")
-        return ManagedIdentity(url, client, header)
+        return ManagedIdentity(url, client_id, header)
     host = environment.get("AZURE_POD_IDENTITY_AUTHORITY_HOST", "").strip() or MACHINE
     split_endpoint(host, "AZURE_POD_IDENTITY_AUTHORITY_HOST")
-    machine = ManagedIdentity(f"{host.rstrip('/')}/metadata/identity/oauth2/token", client, "")
-    may_log_in = is_allowed(environment) and _is_chosen(environment, "dev", "azurecli")
-    return AzLogin(machine) if may_log_in and _has_login(environment) else machine
+    managed_identity = ManagedIdentity(f"{host.rstrip('/')}/metadata/identity/oauth2/token", client_id, "")
+    allows_az_login = is_allowed(environment) and _is_chosen(environment, "dev", "azurecli")
+    return AzLogin(managed_identity) if allows_az_login and _has_login(environment) else managed_identity
 
 
 def _is_chosen(environment: Mapping[str, str], *names: str) -> bool:
-    """Whether AZURE_TOKEN_CREDENTIALS allows a credential of one of these groups or classes."""
+    """Return whether AZURE_TOKEN_CREDENTIALS allows one of these credential groups or classes."""
     chosen = environment.get("AZURE_TOKEN_CREDENTIALS", "").strip().lower().removesuffix("credential")
     return not chosen or chosen in names
 
 
 def _has_login(environment: Mapping[str, str]) -> bool:
-    """Whether a person has logged in with az. Its file stays after `az logout`, without subscriptions."""
+    """Return whether `az` is installed and a user is logged in with it.
+
+    The profile file remains after `az logout`, but has no subscriptions.
+    """
     folder = environment.get("AZURE_CONFIG_DIR") or home_file(environment, ".azure")
     try:
-        accounts = load_json(read_text(Path(folder, "azureProfile.json"), AZ, limit=LIST)).get(
-            "subscriptions"
-        )
+        profile = load_json(read_text(Path(folder, "azureProfile.json"), AZ, limit=LIST))
+        subscriptions = profile.get("subscriptions")
     except (ConfigurationError, LimitError, ValueError, AttributeError):
         return False
-    return bool(accounts and which("az", path=environment.get("PATH")))
+    return bool(subscriptions and which("az", path=environment.get("PATH")))
 
 
 def _application(
     given: Mapping[str, str], name: str, environment: Mapping[str, str], doing: str
 ) -> tuple[str, str, str]:
-    """The authority, the tenant and the client for the credential with this name."""
-    tenant, client = given.get("tenantId", ""), given.get("clientId", "")
+    """Return the validated authority URL, tenant ID and client ID that the credential `name` requires."""
+    tenant = given.get("tenantId", "")
+    client = given.get("clientId", "")
     if not tenant or not client:
         hint = "add them to the credentials, or set AZURE_TENANT_ID and AZURE_CLIENT_ID"
         raise ConfigurationError(doing, f"{name} requires tenantId and clientId", hint=hint)
@@ -311,15 +332,15 @@ def _application(
 
 
 def _name(target: Target, parts: Mapping[str, str], environment: Mapping[str, str], doing: str) -> str:
-    """The name of the account. It must be the same as in a connection string."""
-    of_parts = parts.get("accountname", "")
-    if target.account and of_parts and target.account != of_parts:
+    """Return the storage account's name. The target and the connection string must agree on it."""
+    connection_account = parts.get("accountname", "")
+    if target.account and connection_account and target.account != connection_account:
         raise ConfigurationError(
             doing,
             "azure.storageAccount and connectionString name different accounts",
             hint="use the same account in both",
         )
-    name = target.account or of_parts or environment.get("AZURE_STORAGE_ACCOUNT", "").strip()
+    name = target.account or connection_account or environment.get("AZURE_STORAGE_ACCOUNT", "").strip()
     if not name:
         hint = "set azure.storageAccount; without a document, use azure://CONTAINER/PREFIX?account=ACCOUNT"
         raise ConfigurationError(doing, "no storage account is configured", hint=hint)
@@ -343,9 +364,10 @@ def _checked_key(key: str, doing: str) -> str:
 
 
 def _checked_signature(token: str, doing: str) -> str:
+    """Validate a SAS token, and return it in the form to append to a URL's query."""
     token = token.removeprefix("?")
     if not {"sig", "sv"} <= {name for name, _ in parse_qsl(token)}:
         hint = "copy the whole token, from sv= to sig=, without the URL before it"
         raise ConfigurationError(doing, "the shared access signature is invalid", hint=hint)
-    # In a URL's query a plus is a space to the service. The signature is base64, which has no spaces.
+    # The service decodes a plus in a query as a space, but the signature is base64 and has no spaces.
     return token.replace("+", "%2B")

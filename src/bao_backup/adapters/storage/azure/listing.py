@@ -1,6 +1,4 @@
-"""Reads a page of a container's blobs. Source: Azure Storage REST API Reference, "List Blobs".
-
-Finds the archived blobs of a container, and exempts blobs from the account's lifecycle rules.
+"""Lists a container's blobs with their access tiers, and exempts blobs from lifecycle rules.
 
 Source: Azure Storage REST API Reference, "List Blobs", "Get Blob Properties" and "Set Blob Tags".
 """
@@ -27,7 +25,7 @@ from bao_backup.core.storage.providers.azure import AZURE
 
 
 def blobs_query(folder: str, token: str) -> dict[str, str]:
-    """The parameters that ask for a page. An empty folder means the whole container."""
+    """Return the query parameters for a page of a listing. An empty folder means the whole container."""
     query = {"restype": "container", "comp": "list", "maxresults": "1000"}
     if folder:
         query["prefix"] = f"{folder}/"
@@ -37,7 +35,7 @@ def blobs_query(folder: str, token: str) -> dict[str, str]:
 
 
 def read_blobs(answer: ET.Element) -> ListingPage:
-    """Read a page. Raises ValueError."""
+    """Parse a "List Blobs" response, skipping directories. Raises ValueError."""
     if answer.tag != "EnumerationResults":
         raise ValueError(f"unexpected XML element {answer.tag[:40]}")
     blobs = [blob for blob in answer.iter("Blob") if _property(blob, "ResourceType") != "directory"]
@@ -48,9 +46,9 @@ def _stored(blob: ET.Element) -> Stored:
     name = blob.find("Name")
     key = "" if name is None else name.text or ""
     # Only names with characters that XML does not allow are encoded.
-    encoded = name is not None and name.get("Encoded") == "true"
+    is_encoded = name is not None and name.get("Encoded") == "true"
     return Stored(
-        key=unquote(key) if encoded else key,
+        key=unquote(key) if is_encoded else key,
         size=bounded_size(_property(blob, "Content-Length")),
         modified=listed_time(parsedate_to_datetime(_property(blob, "Last-Modified"))),
         etag=read_etag(_property(blob, "Etag")),
@@ -63,7 +61,7 @@ def _property(blob: ET.Element, name: str) -> str:
 
 
 class AzureTiers(NamedTuple):
-    """The tiers of one container."""
+    """Handles the archive tier and lifecycle exemptions of one container."""
 
     account: str
     container: str
@@ -72,22 +70,32 @@ class AzureTiers(NamedTuple):
     ask: Callable[[str, str, str, Mapping[str, str], bytes], HttpAnswer]
 
     def list(self, beginning: str) -> Iterator[Stored]:
-        """One LIST."""
+        """List the blobs whose keys start with `prefix`, with their `archived` flag."""
         return list_pages(
             partial(self._page, beginning), self.translator.named("list", beginning.rstrip("/"))
         )
 
     def thaw_command(self, key: str) -> Sequence[str]:
-        """The command of the Azure CLI."""
+        """Return the Azure CLI command that rehydrates a blob, or () if it is already being rehydrated."""
         if self.ask("inspect", "HEAD", key, {}, b"").headers.get("x-ms-archive-status"):
             return ()
         return (
-            *("az", "storage", "blob", "set-tier", "--account-name", self.account),
-            *("--container-name", self.container, "--name", key, "--tier", "Hot"),
+            "az",
+            "storage",
+            "blob",
+            "set-tier",
+            "--account-name",
+            self.account,
+            "--container-name",
+            self.container,
+            "--name",
+            key,
+            "--tier",
+            "Hot",
         )
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """Change the tag that a rule may be limited to."""
+        """Implement `Store.exempt` by changing the tag that a lifecycle rule may filter on."""
         try:
             tags = read_xml(self.ask("inspect", "GET", key, {"comp": "tags"}, b"").body)
         except ValueError as error:
@@ -98,5 +106,7 @@ class AzureTiers(NamedTuple):
         return True
 
     def _page(self, beginning: str, token: str) -> ListingPage:
-        query = blobs_query("", token) | ({"prefix": beginning} if beginning else {})
+        query = blobs_query("", token)
+        if beginning:
+            query["prefix"] = beginning
         return read_blobs(read_xml(self.ask("list", "GET", "", query, b"").body))

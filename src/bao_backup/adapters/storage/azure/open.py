@@ -1,4 +1,4 @@
-"""Azure Blob Storage: target and credentials -> an open container."""
+"""Opens an Azure Blob Storage container from a target and its credentials."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ _LOCK_HINT = (
 
 
 class AzureRequests(NamedTuple):
-    """The context of our own requests to a container."""
+    """Everything needed to send requests to a container without obstore."""
 
     account: StorageAccount
     container: str
@@ -80,7 +80,7 @@ class AzureContainer(CloudStore):
         self._requests = requests
 
     def _delete(self, key: str) -> None:
-        """Send our own request: the library only deletes in batches, which a signature may not allow."""
+        """Delete a blob with a direct request. obstore only deletes in batches, which a SAS may not allow."""
         self._check(key)
         try:
             _delete(self._requests, key)
@@ -89,14 +89,13 @@ class AzureContainer(CloudStore):
 
 
 def open_azure(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> CloudStore:
-    """Open a container; nothing is sent yet. `credentials` are from `core.storage.find_credentials`.
+    """Open a container without sending any request.
 
-    `again` reads them again.
-
-    Without any, the identity of the environment is used, as by Azure's tools.
+    `credentials` come from `find_credentials`, and `reload` rereads them. Without credentials, the
+    environment's identity is used, as in Azure's tools.
 
     Raises:
-        ConfigurationError: target or credentials cannot work.
+        ConfigurationError: the target or the credentials are invalid.
     """
     doing = f"open azure://{target.account}/{target.bucket}"
     if not target.bucket:
@@ -104,18 +103,18 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
     refuse_variables(INTERFERING, os.environ, doing)
     account = choose_account(target, credentials, os.environ, doing)
     location = f"azure://{account.name}/{target.bucket}"
-    authorities = checked_authorities(
+    ca_certificates = checked_authorities(
         credentials.get("caCert", ""), "read caCert from the storage credentials"
     )
     translator = Translator(location, STORE)
-    fresh = ReloadedCredentials(
+    current_identity = ReloadedCredentials(
         account.identity,
-        lambda given: choose_account(target, given, os.environ, doing).identity,
+        lambda reloaded: choose_account(target, reloaded, os.environ, doing).identity,
         again,
         credentials,
     )
     login = AzureCredentialProvider(
-        _fetching(fresh, location, authorities, translator, target.proxy), translator
+        _fetching(current_identity, location, ca_certificates, translator, target.proxy), translator
     )
     with translator.doing("open"):
         store = AzureStore(
@@ -127,20 +126,20 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
                 "use_emulator": False,
                 "skip_signature": False,
             },
-            client_options=client_options(target, account.url, authorities),
+            client_options=client_options(target, account.url, ca_certificates),
             retry_config=retry_options(target),
             # With an explicit provider, the library ignores credentials in the environment.
             credential_provider=login,
         )
-    client = client_for(target, partial(trusting, authorities, unverified=target.insecure_skip_verify))
+    client = client_for(target, partial(trusting, ca_certificates, unverified=target.insecure_skip_verify))
     requests = AzureRequests(account, target.bucket, login, translator, target, client)
     tiers = AzureTiers(account.name, target.bucket, translator, partial(_request, requests))
-    place = ObjectStoreHandle(
+    handle = ObjectStoreHandle(
         store,
         location,
         translator,
         # The blocks of a killed upload cannot be listed or removed. Azure removes them after a week.
-        sweep=lambda _prefix, _dead_after: 0,
+        sweep=lambda _prefix, _abandoned_after: 0,
         delete_exactly=lambda stored: _delete(requests, stored.key, stored.etag),
         list_page=partial(_list_page, requests),
         check=lambda key: check_kept(key, AZURE.traits.refuses),
@@ -149,64 +148,66 @@ def open_azure(target: Target, credentials: Mapping[str, str], again: Again | No
         tiers=tiers,
         exempt=tiers.exempt,
     )
-    return AzureContainer(place, requests)
+    return AzureContainer(handle, requests)
 
 
 def _fetching(
     fresh: ReloadedCredentials[Identity], location: str, authorities: str, translator: Translator, proxy: str
 ) -> Callable[[], GrantedAccess]:
-    """A function that gets the current access. Sends no request yet."""
+    """Return a function that fetches the current key, SAS or token. Sends no request yet."""
     if isinstance(fresh(), AccountKey | SharedAccess):
 
-        def read() -> GrantedAccess:
-            found = fresh()
-            assert isinstance(found, AccountKey | SharedAccess)  # noqa: S101 - it never changes its kind
-            return GrantedAccess(found, fresh.until())
+        def read_static() -> GrantedAccess:
+            identity = fresh()
+            assert isinstance(identity, AccountKey | SharedAccess)  # noqa: S101 - its type never changes
+            return GrantedAccess(identity, fresh.until())
 
-        return read
+        return read_static
     # Only loaded if there is no key.
     from bao_backup.adapters.storage.azure.token_services import fetch  # noqa: PLC0415
     from bao_backup.adapters.storage.credentials.request import RequestContext  # noqa: PLC0415
 
-    # The token service is another server than the store: its certificate is always verified.
-    asking = RequestContext(f"log in to {location}", partial(trusting, authorities), translator, proxy)
+    # The token service is not the store, so its certificate is always verified.
+    context = RequestContext(f"log in to {location}", partial(trusting, authorities), translator, proxy)
 
-    def ask_service() -> GrantedAccess:
-        found = fresh()
-        assert not isinstance(found, AccountKey | SharedAccess)  # noqa: S101 - as above
-        return fetch(found, asking)
+    def request_token() -> GrantedAccess:
+        identity = fresh()
+        assert not isinstance(identity, AccountKey | SharedAccess)  # noqa: S101 - as above
+        return fetch(identity, context)
 
-    return ask_service
+    return request_token
 
 
 def _delete(requests: AzureRequests, key: str, etag: str | None = None) -> None:
-    """Delete a blob. With `etag`, raises ObjectChangedError for another one."""
-    asked = AuthorizedRequest("DELETE", _url(requests, key), etag=etag or "")
+    """Delete a blob. Raises ObjectChangedError if `etag` is given and does not match."""
+    request = AuthorizedRequest("DELETE", _url(requests, key), etag=etag or "")
 
     def attempt() -> None:
-        answer = _ask(requests, "delete", key, asked)
-        if answer.status >= 300:
-            raise requests.translator.answered(answer.status, answer.text, "delete", key, answer.headers)
+        response = _ask(requests, "delete", key, request)
+        if response.status >= 300:
+            raise requests.translator.answered(
+                response.status, response.text, "delete", key, response.headers
+            )
 
     call_with_retries(attempt, requests.target)
 
 
 def _list_page(requests: AzureRequests, folder: str, token: str) -> ListingPage:
-    """A page of the container. Raises ValueError or StorageError."""
+    """Fetch one page of a listing. Raises ValueError or StorageError."""
     return read_blobs(read_xml(_request(requests, "list", "GET", "", blobs_query(folder, token), b"").body))
 
 
 def _request(
     requests: AzureRequests, verb: str, method: str, key: str, query: Mapping[str, str], body: bytes
 ) -> HttpAnswer:
-    """Send a request about a blob, or without a key about the container. Raises StorageError."""
-    asked = AuthorizedRequest(method, _url(requests, key).rstrip("/"), query, body=body)
+    """Send a request with retries, to a blob or (with an empty key) the container. Raises StorageError."""
+    request = AuthorizedRequest(method, _url(requests, key).rstrip("/"), query, body=body)
 
     def attempt() -> HttpAnswer:
-        answer = _ask(requests, verb, key, asked)
-        if answer.status >= 300:
-            raise requests.translator.answered(answer.status, answer.text, verb, key, answer.headers)
-        return answer
+        response = _ask(requests, verb, key, request)
+        if response.status >= 300:
+            raise requests.translator.answered(response.status, response.text, verb, key, response.headers)
+        return response
 
     return call_with_retries(attempt, requests.target)
 
@@ -217,10 +218,13 @@ def _lock(requests: AzureRequests, stored: Stored, until: datetime) -> datetime:
     Source: Azure Storage REST API Reference, "Set Blob Immutability Policy".
     """
     lock = requests.target.object_lock
-    asked = AuthorizedRequest(
+    query = {"comp": "immutabilityPolicies"}
+    if stored.version:
+        query["versionid"] = stored.version
+    request = AuthorizedRequest(
         "PUT",
         _url(requests, stored.key),
-        {"comp": "immutabilityPolicies", **({"versionid": stored.version} if stored.version else {})},
+        query,
         {
             "x-ms-immutability-policy-mode": LOCK_MODES[lock.mode] if lock else "",
             "x-ms-immutability-policy-until-date": f"{until:%a, %d %b %Y %H:%M:%S} GMT",
@@ -228,13 +232,13 @@ def _lock(requests: AzureRequests, stored: Stored, until: datetime) -> datetime:
     )
 
     def attempt() -> None:
-        answer = _ask(requests, "lock", stored.key, asked)
-        if answer.status >= 300:
+        response = _ask(requests, "lock", stored.key, request)
+        if response.status >= 300:
             error = requests.translator.answered(
-                answer.status, answer.text, "lock", stored.key, answer.headers
+                response.status, response.text, "lock", stored.key, response.headers
             )
             raise type(error)(error.doing, error.why, hint=_LOCK_HINT, details=error.details)
-        if not answer.headers.get("x-ms-immutability-policy-until-date"):
+        if not response.headers.get("x-ms-immutability-policy-until-date"):
             doing = requests.translator.named("lock", stored.key)
             raise StorageError(doing, "the store did not lock the object", hint=_LOCK_HINT)
 
@@ -243,28 +247,31 @@ def _lock(requests: AzureRequests, stored: Stored, until: datetime) -> datetime:
 
 
 def _describe(requests: AzureRequests) -> StoreFacts:
-    """The facts that the container reports. Versions and rules are only visible to Azure's management API.
+    """Read the container's lock and encryption settings.
 
-    Source: Azure Storage REST API Reference, "Get Container Properties".
+    Versioning and lifecycle rules are only visible to Azure's management API. Source: Azure Storage REST API
+    Reference, "Get Container Properties".
     """
     url = f"{requests.account.url}/{requests.container}"
 
     def attempt() -> HttpAnswer:
-        answer = _ask(requests, "inspect", "", AuthorizedRequest("GET", url, {"restype": "container"}))
-        if answer.status >= 300 and answer.status != 403:
-            raise requests.translator.answered(answer.status, answer.text, "inspect", "", answer.headers)
-        return answer
+        response = _ask(requests, "inspect", "", AuthorizedRequest("GET", url, {"restype": "container"}))
+        if response.status >= 300 and response.status != 403:
+            raise requests.translator.answered(
+                response.status, response.text, "inspect", "", response.headers
+            )
+        return response
 
-    answer = call_with_retries(attempt, requests.target)
-    if answer.status == 403:
-        unseen = UnknownFact.NOT_PERMITTED
-        return StoreFacts(lock=unseen, encryption=unseen)
-    headers = answer.headers
-    by_version = headers.get("x-ms-immutable-storage-with-versioning-enabled")
-    by_policy = headers.get("x-ms-has-immutability-policy") == "true"
+    response = call_with_retries(attempt, requests.target)
+    if response.status == 403:
+        unknown = UnknownFact.NOT_PERMITTED
+        return StoreFacts(lock=unknown, encryption=unknown)
+    headers = response.headers
+    version_immutability = headers.get("x-ms-immutable-storage-with-versioning-enabled")
+    has_policy = headers.get("x-ms-has-immutability-policy") == "true"
     return StoreFacts(
-        lock=UnknownFact.NOT_OFFERED if by_version is None else by_version == "true",
-        lock_default="the container's immutability policy" if by_policy else "",
+        lock=UnknownFact.NOT_OFFERED if version_immutability is None else version_immutability == "true",
+        lock_default="the container's immutability policy" if has_policy else "",
         encryption=headers.get("x-ms-default-encryption-scope") or UnknownFact.NOT_OFFERED,
     )
 
@@ -274,9 +281,11 @@ def _url(requests: AzureRequests, key: str) -> str:
 
 
 def _ask(requests: AzureRequests, verb: str, key: str, asked: AuthorizedRequest) -> HttpAnswer:
+    """Authorize and send one request, and return the response whatever its status."""
     granted = requests.login.current()
     url, headers = authorized(granted.access, requests.account.name, asked, datetime.now(UTC))
-    doing, body = requests.translator.named(verb, key), asked.body if asked.method == "PUT" else None
+    doing = requests.translator.named(verb, key)
+    body = asked.body if asked.method == "PUT" else None
     return ask(
         requests.client, doing, asked.method, url, headers, body, requests.target.request_timeout_seconds
     )

@@ -1,4 +1,4 @@
-"""Gets tokens of Microsoft Entra ID by azure-identity, for the one identity that `identity` has chosen."""
+"""Fetches Microsoft Entra ID tokens with azure-identity, for the identity that `identity` has chosen."""
 
 from __future__ import annotations
 
@@ -46,8 +46,8 @@ from bao_backup.user_input import read_bytes
 
 #: The scope of the tokens.
 RESOURCE = "https://storage.azure.com/"
-#: Seconds before the machine's service is asked again if it gives no answer. The library repeats the
-#: answers that Azure calls temporary, 404 and 410 among them.
+#: Seconds before each retry if the metadata service does not respond. azure-identity itself retries the
+#: statuses that Azure documents as temporary, including 404 and 410.
 MACHINE_PAUSES = (1.0, 2.0, 4.0)
 
 _CERTIFICATE_HINT = (
@@ -57,15 +57,15 @@ _WORD = re.compile(r'"error"\s*:\s*"([a-z_]{1,64})"')
 #: The code at the beginning of Microsoft's `error_description`.
 _NUMBER = re.compile(r"\bAADSTS\d{1,8}\b")
 
-# Without a handler, the libraries' warnings would appear on standard error beside our error.
+# Without a handler, the libraries' warnings would appear on standard error next to our error.
 for _name in ("azure", "msal"):
     logging.getLogger(_name).addHandler(logging.NullHandler())
 
 
 class Resource(NamedTuple):
-    """What a token is for: the names of one resource."""
+    """The resource that a token is for, as each service names it."""
 
-    #: For the service of a machine.
+    #: For the metadata service.
     name: str
     #: For the token service.
     scope: str
@@ -75,7 +75,7 @@ STORAGE = Resource(RESOURCE, f"{RESOURCE}.default")
 
 
 class _Adapter(HTTPAdapter):
-    """A transport as an adapter of requests."""
+    """Adapts a `Transport` to the `requests` library."""
 
     def __init__(self, transport: Transport) -> None:
         super().__init__()
@@ -86,7 +86,7 @@ class _Adapter(HTTPAdapter):
 
 
 class _Http(RequestsTransport):  # type: ignore[misc]  # the library exports it lazily
-    """A transport as that of Azure's library."""
+    """Adapts a `Transport` to the Azure SDK."""
 
     def __init__(self, transport: Transport) -> None:
         session = requests.Session()
@@ -104,7 +104,7 @@ class _Http(RequestsTransport):  # type: ignore[misc]  # the library exports it 
 def fetch(
     identity: Application | AzLogin | ManagedIdentity, asking: RequestContext, resource: Resource = STORAGE
 ) -> GrantedAccess:
-    """Get a token for this identity and resource. Raises StorageError if there is none."""
+    """Fetch a token for this identity and resource. Raises StorageError on failure."""
     if isinstance(identity, AzLogin):
         return _by_az_or_machine(identity.machine, asking, resource)
     if isinstance(identity, ManagedIdentity):
@@ -125,7 +125,10 @@ def fetch(
 
 
 def _credential(identity: Application, asking: RequestContext) -> Callable[..., Any]:
-    """The library's class for an application. With discovery, it would ask Microsoft's public cloud."""
+    """Return a factory for the azure-identity credential of an application.
+
+    Instance discovery is disabled, because it would contact Microsoft's public cloud.
+    """
     match identity:
         case ClientSecret():
             asking.translator.hide(identity.secret)
@@ -147,7 +150,10 @@ def _credential(identity: Application, asking: RequestContext) -> Callable[..., 
 
 
 def _by_az_or_machine(machine: ManagedIdentity, asking: RequestContext, resource: Resource) -> GrantedAccess:
-    """The token of the first that gives one. The machine is asked once: most that have az are not Azure's."""
+    """Fetch a token from the Azure CLI or the managed identity, falling back from one to the other.
+
+    An unresponsive metadata service is not retried, because most machines that have `az` are outside Azure.
+    """
     if machine.client:
         with suppress(StorageLoginError):
             return _by_machine(machine, asking, resource, ())
@@ -168,47 +174,61 @@ def _by_az_or_machine(machine: ManagedIdentity, asking: RequestContext, resource
 def _by_machine(
     identity: ManagedIdentity, asking: RequestContext, resource: Resource, pauses: Sequence[float]
 ) -> GrantedAccess:
-    """The library finds the service by the same variables as `ambient_identity`."""
+    """Fetch a managed identity's token from the metadata service.
+
+    azure-identity locates the service by the same variables as `ambient_identity`.
+    """
     doing = f"{asking.doing} with the managed identity from {identity.url}"
     transport = Transport(asking, doing, nearby=True, pauses=pauses)
     asking.translator.hide(identity.header)
 
-    def refusal(answer: HttpAnswer) -> StorageError:
-        if answer.status == 410:
+    def to_error(response: HttpAnswer) -> StorageError:
+        if response.status == 410:
             return StorageUnavailableError(doing, "the metadata service is being updated (410)")
-        if answer.status in (400, 403, 404, 405):
-            return none_found(doing, f"access was refused ({answer.status})", REMEDY)
-        return _refused(transport, answer)
+        if response.status in (400, 403, 404, 405):
+            return none_found(doing, f"access was refused ({response.status})", REMEDY)
+        return _refused(transport, response)
 
     create = partial(ManagedIdentityCredential, client_id=identity.client or None)
     login = partial(_granted, create, transport, resource.name)
-    granted = of_machine(transport, login, refusal, "token", REMEDY)
+    granted = of_machine(transport, login, to_error, "token", REMEDY)
     return granted._replace(machine="" if identity.header else identity.url)
 
 
 def _by_az(doing: str, resource: Resource) -> GrantedAccess:
-    """A token of the person who logged in with az."""
+    """Fetch a token for the user who is logged in to the Azure CLI."""
     try:
-        given = AzureCliCredential(process_timeout=60).get_token(resource.scope)
+        access_token = AzureCliCredential(process_timeout=60).get_token(resource.scope)
     except ClientAuthenticationError as error:
         why = f"the Azure CLI returned no token ({type(error).__name__})"
         raise StorageLoginError(doing, why, hint="log in again: az login") from None
-    return GrantedAccess(Bearer(given.token), datetime.fromtimestamp(given.expires_on, UTC))
+    return GrantedAccess(Bearer(access_token.token), datetime.fromtimestamp(access_token.expires_on, UTC))
 
 
 def _granted(create: Callable[..., Any], transport: Transport, scope: str) -> GrantedAccess:
-    """A new token. The credential is new, too, so that it has none in its own cache."""
+    """Request a new token. A new credential object is created each time, to bypass its token cache."""
     with create(transport=_Http(transport)) as credential:
-        given = credential.get_token(scope)
+        access_token = credential.get_token(scope)
     return GrantedAccess(
-        Bearer(transport.checked(given.token)), datetime.fromtimestamp(given.expires_on, UTC)
+        Bearer(transport.checked(access_token.token)), datetime.fromtimestamp(access_token.expires_on, UTC)
     )
 
 
 def _refused(transport: Transport, answer: HttpAnswer) -> StorageError:
-    word, number = _WORD.search(answer.text), _NUMBER.search(answer.text)
-    code = word[1] if word else ""
-    row = find_row(ENTRA, number[0] if number else "", answer.text) or find_row(ENTRA, code, answer.text)
-    busy = answer.status == 429 or answer.status >= 500
-    said = row.code if row else code
-    return refused(None if busy else row, SECRET, answer, said, transport.doing, transport.asking.translator)
+    """Translate an error response of Entra ID, preferring its AADSTS number to its OAuth error code."""
+    oauth_match = _WORD.search(answer.text)
+    aadsts_match = _NUMBER.search(answer.text)
+    oauth_code = oauth_match[1] if oauth_match else ""
+    row = find_row(ENTRA, aadsts_match[0] if aadsts_match else "", answer.text) or find_row(
+        ENTRA, oauth_code, answer.text
+    )
+    is_transient = answer.status == 429 or answer.status >= 500
+    reported_code = row.code if row else oauth_code
+    return refused(
+        None if is_transient else row,
+        SECRET,
+        answer,
+        reported_code,
+        transport.doing,
+        transport.asking.translator,
+    )

@@ -1,4 +1,4 @@
-"""Credentials of a store: fetched when needed, cached, and read again when they are replaced.
+"""Fetches a store's credentials on demand, caches them, and reloads them after a rotation.
 
 Never writes a credential anywhere. Start with `cache`, then `reload`.
 """

@@ -15,10 +15,10 @@ from bao_backup.core.errors.storage import StorageError
 #: A credential is renewed this long before it expires, or when a quarter of its lifetime is left. In its last
 #: five minutes, the library requests it again for each request.
 EARLY = timedelta(minutes=5)
-#: Attempts to reach a service that is unavailable, and seconds before the second one.
+#: The number of attempts to reach an unavailable service, and the seconds before the first retry.
 TRIES = 3
 WAIT = 0.5
-#: After these attempts, the service is not asked for this time, as long as the present credential is valid.
+#: After a failed renewal, the service is not contacted for this long while the cached credential is valid.
 PAUSE = timedelta(seconds=15)
 
 
@@ -40,7 +40,7 @@ T = TypeVar("T", bound=ExpiringCredential)
 
 
 class CredentialCache(Generic[T]):
-    """The credentials of one identity. Any thread may use it."""
+    """A thread-safe cache for the credential of one identity."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class CredentialCache(Generic[T]):
         now: Callable[[], datetime] = lambda: datetime.now(UTC),
         wait: Callable[[float], None] = time.sleep,
     ) -> None:
-        """`fetch` returns a credential, or raises one of our errors, which `translator` then knows."""
+        """`fetch` returns a credential or raises a BaoBackupError, which is recorded in `translator`."""
         self._fetch = fetch
         self._translator = translator
         self._now = now
@@ -59,24 +59,29 @@ class CredentialCache(Generic[T]):
         self._renew_at: datetime | None = None
 
     def current(self) -> T:
-        """The valid credentials. Raises the error of `fetch` if there are none."""
+        """Return a valid credential, renewing it if that is due.
+
+        If the renewal fails, the cached credential is used until it expires. Without one, the error of
+        `fetch` is raised.
+        """
         with self._lock:
-            issued = self._issued
-            if issued is not None and (self._renew_at is None or self._now() < self._renew_at):
-                return issued
+            credential = self._issued
+            if credential is not None and (self._renew_at is None or self._now() < self._renew_at):
+                return credential
             try:
-                issued = self._fetch_with_retries()
+                credential = self._fetch_with_retries()
             except BaoBackupError as error:
-                if issued is None or issued.expires is None or issued.expires <= self._now():
-                    # The library only keeps the text of this exception.
+                if credential is None or credential.expires is None or credential.expires <= self._now():
+                    # obstore keeps only the message of this exception, so save it for the translator.
                     self._translator.no_keys = error
                     raise
-                self._renew_at = min(self._now() + PAUSE, issued.expires)
-                return issued
+                self._renew_at = min(self._now() + PAUSE, credential.expires)
+                return credential
             self._translator.no_keys = None
-            self._translator.hide(*issued.secrets)
-            self._issued, self._renew_at = issued, _renewal(issued, self._now())
-            return issued
+            self._translator.hide(*credential.secrets)
+            self._renew_at = _renewal(credential, self._now())
+            self._issued = credential
+            return credential
 
     def _fetch_with_retries(self) -> T:
         for attempt in range(1, TRIES):
@@ -92,4 +97,5 @@ class CredentialCache(Generic[T]):
 def _renewal(issued: ExpiringCredential, now: datetime) -> datetime | None:
     if issued.expires is None:
         return None
-    return issued.expires - min(EARLY, max((issued.expires - now) / 4, timedelta()))
+    quarter_of_lifetime = max((issued.expires - now) / 4, timedelta())
+    return issued.expires - min(EARLY, quarter_of_lifetime)

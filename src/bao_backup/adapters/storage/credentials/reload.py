@@ -1,4 +1,4 @@
-"""Reads credentials again during a run, since their Secret may change."""
+"""Reloads credentials during a run, since their Secret may change."""
 
 from __future__ import annotations
 
@@ -9,20 +9,20 @@ from typing import Generic, TypeVar
 from bao_backup.core.errors.configuration import ConfigurationError
 from bao_backup.core.storage.settings import find_credentials
 
-#: Reads the current credentials from the same place. Raises ConfigurationError.
+#: Rereads the credentials from their source. Raises ConfigurationError.
 Again = Callable[[], Mapping[str, str]]
 #: How long credentials are cached. The time is short, since old keys are often revoked soon after a rotation,
 #: and reading three small files is cheap.
 LIFE = timedelta(seconds=10)
 
-#: Credentials that do not identify anybody.
+#: Entries among the credentials that do not select an identity.
 _OF_NOBODY = frozenset({"region", "caCert"})
 
 T = TypeVar("T")
 
 
 class ReloadedCredentials(Generic[T]):
-    """The identity from the current credentials.
+    """A callable that reloads the credentials and returns the identity that they select.
 
     Credentials that are missing, incomplete or of another type than before are ignored until the next read.
     Without this rule, missing files would select the environment's identity, which may be another one.
@@ -35,33 +35,34 @@ class ReloadedCredentials(Generic[T]):
         again: Again | None,
         given: Mapping[str, str],
     ) -> None:
-        """`choose` returns the identity for credentials. `first` is that of `given`."""
+        """`choose` maps credentials to an identity. `initial` is the identity for `credentials`."""
         self._now = first
         self._somebody = _names_somebody(given)
         self._choose = choose
         self._again = again
 
     def __call__(self) -> T:
-        """The current identity."""
+        """Reload the credentials if possible, and return the current identity."""
         if self._again is None:
             return self._now
         try:
-            found = self._again()
-            given = find_credentials(found)
-            whole = _names_somebody(given) or not self._somebody
+            files = self._again()
+            credentials = find_credentials(files)
+            is_complete = _names_somebody(credentials) or not self._somebody
             # The files of a Secret may be replaced between two reads.
-            if whole and found == self._again():
-                chosen = self._choose(given)
-                self._now = chosen if type(chosen) is type(self._now) else self._now
+            if is_complete and files == self._again():
+                identity = self._choose(credentials)
+                if type(identity) is type(self._now):
+                    self._now = identity
         except ConfigurationError:
             pass
         return self._now
 
     def until(self) -> datetime | None:
-        """When to read the credentials again. None if they cannot be read again."""
+        """Return when to reload the credentials next, or None if they cannot be reloaded."""
         return None if self._again is None else datetime.now(UTC) + LIFE
 
 
 def _names_somebody(given: Mapping[str, str]) -> bool:
-    """Whether the credentials identify somebody, for example with a key."""
+    """Return whether the credentials select an identity, for example with a key."""
     return bool(given.keys() - _OF_NOBODY)

@@ -18,9 +18,9 @@ class RequestContext(NamedTuple):
     doing: str
     context: Callable[[], ssl.SSLContext]
     translator: Translator
-    #: URL of the proxy for services outside of the machine. Empty: that of the environment.
+    #: The proxy URL for remote services. Empty: use the environment's proxy.
     proxy: str = ""
-    #: Seconds for an answer. A token service may have to ask the token's issuer, and so may that of a pod.
+    #: Seconds to wait for a response. A token service, even a pod's, may have to contact the token's issuer.
     timeout: float = 10.0
     #: Sleeps between attempts.
     wait: Callable[[float], None] = time.sleep

@@ -1,8 +1,8 @@
-"""Carries the requests of the vendors' libraries, so that the rules for our own requests hold for them.
+"""Sends the login requests of the cloud SDKs, so that our network rules apply to them.
 
-The libraries know the protocols. Here are the trusted CAs, the proxy, the time limits, no redirects, no
-secret over plain HTTP, and errors with a reason: the libraries' own differ only in their text, and quote
-answers that may hold secrets.
+The SDKs implement the protocols. This module applies the trusted CAs, the proxy and the timeouts, follows no
+redirects, and keeps secrets off plain HTTP. It also replaces the SDKs' errors, which differ only in their
+message and quote responses that may contain secrets.
 """
 
 from __future__ import annotations
@@ -27,19 +27,19 @@ from bao_backup.core.plain_http import is_exposed
 from bao_backup.net.client import Client
 
 T = TypeVar("T")
-#: Seconds to connect to a service of the machine. Outside of its cloud, its address may never answer.
+#: Seconds to connect to a metadata service. Outside its cloud, the address may never respond.
 NEARBY = 2.0
 
 
 class Transport:
-    """The requests of one login. It remembers how the last one ended."""
+    """Sends the requests of one login, and records the outcome of the last one."""
 
     def __init__(
         self, asking: RequestContext, doing: str, *, nearby: bool = False, pauses: Sequence[float] = ()
     ) -> None:
-        """`nearby`: for a service of this machine, which is asked directly, and may speak plain HTTP.
+        """`is_local` marks a service of this machine, which bypasses the proxy and may use plain HTTP.
 
-        `pauses`: the seconds before each further attempt, if a request gets no answer.
+        `retry_delays` are the seconds before each retry of a request that gets no response.
         """
         self.asking = asking
         self.doing = doing
@@ -50,16 +50,18 @@ class Transport:
     def send(
         self, method: str, url: str, headers: Mapping[str, str | bytes], body: bytes | str | None = None
     ) -> HttpAnswer:
-        """Return the answer for every status. Raises one of our errors if there is none."""
+        """Send a request, and return the response whatever its status. Raises BaoBackupError without one."""
         data = body.encode() if isinstance(body, str) else body
-        texts = {name: text.decode() if isinstance(text, bytes) else text for name, text in headers.items()}
-        # A refusal may quote the token that the library got a moment before.
-        for name, text in texts.items():
+        text_headers = {
+            name: text.decode() if isinstance(text, bytes) else text for name, text in headers.items()
+        }
+        # An error response may quote the token that the SDK has just obtained.
+        for name, text in text_headers.items():
             if name.lower() == "authorization":
                 self.asking.translator.hide(text.rpartition(" ")[2])
         try:
             self._check(url)
-            self._last = self._ask(method, url, texts, data)
+            self._last = self._ask(method, url, text_headers, data)
         except BaoBackupError as error:
             self._last = error
             raise
@@ -72,41 +74,46 @@ class Transport:
         wanted: str,
         hint: str = "",
     ) -> T:
-        """Call a library, and explain its failure by the last request.
+        """Call an SDK's login, and translate a failure using the outcome of its last request.
 
         Args:
-            login: calls the library, which sends through this transport.
-            refusal: the error for an answer other than 200.
-            wanted: what an answer should contain, such as "token".
-            hint: what to do if the library fails before its first request.
+            login: calls the SDK, which sends its requests through this transport.
+            to_error: returns the error for a response other than 200.
+            expected: what the response should contain, such as "token".
+            hint: what to do if the SDK fails before its first request.
         """
         try:
             return login()
         except BaoBackupError:
             raise
-        except Exception as error:  # noqa: BLE001 - for an odd answer they raise KeyError, TypeError and more
-            kind = type(error).__name__
+        except Exception as error:  # noqa: BLE001 - SDKs raise KeyError and more for a malformed response
+            error_name = type(error).__name__
         if isinstance(self._last, BaoBackupError):
             raise self._last
         if self._last is None:
-            why = f"the cloud SDK rejected this identity's settings ({kind})"
+            why = f"the cloud SDK rejected this identity's settings ({error_name})"
             raise StorageLoginError(
                 self.doing, why, hint=hint or "check the identity's file and environment variables"
             )
-        raise self.nothing_in_answer(wanted) if self._last.status == 200 else refusal(self._last)
+        if self._last.status == 200:
+            raise self.nothing_in_answer(wanted)
+        raise refusal(self._last)
 
     @property
     def answer(self) -> HttpAnswer | None:
-        """The answer to the last request, if there was one."""
+        """The response to the last request, if it got one."""
         return self._last if isinstance(self._last, HttpAnswer) else None
 
     def nothing_in_answer(self, wanted: str) -> StorageLoginError:
-        """The error for an answer that is no refusal, and of no use."""
+        """Return the error for a successful response that does not contain `expected`."""
         hint = "check that this address belongs to the right service"
         return StorageLoginError(self.doing, f"the response contains no {wanted}", hint=hint)
 
     def checked(self, token: object) -> str:
-        """The token of a library, if it fits into a header. Raises StorageLoginError."""
+        """Check that an SDK's token is a valid header value, register it for redaction, and return it.
+
+        Raises StorageLoginError if it is not.
+        """
         if not isinstance(token, str) or not token or not token.isascii() or not token.isprintable():
             raise self.nothing_in_answer("token")
         self.asking.translator.hide(token)
@@ -118,25 +125,26 @@ class Transport:
             raise ConfigurationError(self.doing, why, hint="use an https URL for the service")
 
     def _ask(self, method: str, url: str, headers: Mapping[str, str], body: bytes | None) -> HttpAnswer:
-        asking, brief = self.asking, self._nearby and url.startswith("http:")
+        context = self.asking
+        is_local_http = self._nearby and url.startswith("http:")
         client = Client(
-            asking.context,
-            proxy=None if self._nearby else asking.proxy,
-            connect_timeout=NEARBY if brief else 0,
+            context.context,
+            proxy=None if self._nearby else context.proxy,
+            connect_timeout=NEARBY if is_local_http else 0,
         )
-        attempt = partial(ask, client, self.doing, method, url, headers, body, asking.timeout)
-        for pause in self._pauses:
+        attempt = partial(ask, client, self.doing, method, url, headers, body, context.timeout)
+        for delay in self._pauses:
             try:
                 return attempt()
             except (StorageUnreachableError, StorageUnavailableError) as error:
                 if _is_unknown_name(error):
                     raise
-            asking.wait(pause)
+            context.wait(delay)
         return attempt()
 
 
 def none_found(doing: str, answer: str, remedy: str) -> StorageLoginError:
-    """The error if the machine's service, which is the last choice, is missing or has no identity."""
+    """Return the error for a metadata service, the last resort, that is absent or has no identity."""
     why = (
         "no credentials were found: none are configured, and the instance metadata service provided none: "
         f"{answer}"
@@ -151,7 +159,10 @@ def of_machine(
     wanted: str,
     remedy: str,
 ) -> T:
-    """As `Transport.run`, for a metadata service. Outside of its cloud there is none."""
+    """Log in to a metadata service with `Transport.run`, reporting no response as missing credentials.
+
+    The service does not exist outside its cloud.
+    """
     try:
         return transport.run(login, refusal, wanted)
     except (StorageUnreachableError, StorageUnavailableError) as error:
@@ -161,5 +172,5 @@ def of_machine(
 
 
 def _is_unknown_name(error: StorageError) -> bool:
-    """Whether DNS has answered that there is no such name. Waiting does not change that."""
+    """Return whether DNS reported that the host does not exist, which a retry would not change."""
     return isinstance(error.__cause__, gaierror) and error.__cause__.errno == EAI_NONAME

@@ -1,7 +1,7 @@
-"""The cloud logins of a person: profiles of AWS, `gcloud` and `az`. The vendors' libraries read them.
+"""A user's own cloud logins: AWS profiles, `gcloud` and `az`. The cloud SDKs read them.
 
-Only commands of people use them: such a command sets a variable. Runs in Jobs and runs of a manager use their
-own identity, unless somebody sets the variable there.
+Only interactive commands use them, by setting BAO_BACKUP_CLOUD_LOGIN. Runs in Jobs and under a manager use
+their own identity, unless that variable is set for them.
 """
 
 from __future__ import annotations
@@ -18,28 +18,28 @@ from bao_backup.core.storage.settings import USER_LOGIN
 if TYPE_CHECKING:  # it loads the storage library, which folders do not need
     from bao_backup.adapters.storage.errors.translate import Translator
 
-#: They belong to the process, as the variable does: the storage library logs in from its own threads.
+#: Process-wide, like the variable, because obstore logs in from its own threads.
 _LISTENERS: list[Callable[[str], None]] = []
 
 
 def is_allowed(environment: Mapping[str, str]) -> bool:
-    """Whether the login of a person may be used."""
+    """Return whether the user's own cloud login may be used."""
     return environment.get(USER_LOGIN, "").strip().lower() in ("true", "1")
 
 
 def home_file(environment: Mapping[str, str], *path: str) -> Path:
-    """A file below the home folder of the environment."""
+    """Return a path below the environment's home folder."""
     return Path(environment.get("HOME") or "/nonexistent").joinpath(*path)
 
 
 def has_file(file: Path) -> bool:
-    """Whether a login's file is there. A home that this user may not enter holds no login of theirs."""
+    """Return whether a login file exists. An inaccessible home folder counts as having none."""
     return os.path.isfile(file)
 
 
 @contextmanager
 def telling(listener: Callable[[str], None]) -> Iterator[None]:
-    """Call `listener` with the name of a person's login, each time that one is used."""
+    """Within the block, call `listener` with the name of a user login whenever one is used."""
     _LISTENERS.append(listener)
     try:
         yield
@@ -48,14 +48,17 @@ def telling(listener: Callable[[str], None]) -> Iterator[None]:
 
 
 def tell(login: str) -> None:
-    """Tell the person which login is used."""
+    """Notify the listeners of the login that is being used."""
     for listener in _LISTENERS:
         listener(login)
 
 
 @contextmanager
 def using(login: str, translator: Translator) -> Iterator[None]:
-    """Log in as a person. Refusals inside, and those of the store later, say how to avoid that login."""
+    """Report that a user login is used, and add a hint on how to disable it to access errors.
+
+    The hint is added to errors raised in the block, and to later errors of the store.
+    """
     translator.other_login = f"to stop using {login}, set {USER_LOGIN}=false"
     tell(login)
     try:

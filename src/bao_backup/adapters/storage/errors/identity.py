@@ -1,4 +1,4 @@
-"""The refusals that the identity services of all clouds have, and the error for one.
+"""Translates the error responses of the clouds' identity services.
 
 The packages of the providers have the codes, in `codes`.
 """
@@ -37,21 +37,25 @@ def refused(
     doing: str,
     translator: Translator,
 ) -> StorageError:
-    """The error for a refusal: a busy service, a wrong clock, the meaning in the row, or `otherwise`.
+    """Return the error for an identity service's error response, detecting overload and clock skew.
 
     Args:
-        row: the row in the table. None if there is none.
-        otherwise: the meaning without a row.
-        answer: the answer of the service.
+        row: the matching row of the provider's table, if any.
+        default: the meaning if no row matches.
+        response: the service's response.
         code: the error code, for the message. Empty if it is unknown.
         doing: the action and the service, for the error.
         translator: removes secrets.
     """
-    type_, why, hint = row.meaning if row else otherwise
+    error_type, why, hint = row.meaning if row else otherwise
     if row is None and (answer.status == 429 or answer.status >= 500):
-        type_, why, hint = BUSY if answer.status == 429 else UNAVAILABLE
-    words = clock_words(answer.text, answer.headers, datetime.now(UTC))
-    if issubclass(type_, StorageLoginError) and words:
-        type_, why, hint = StorageClockError, words, CLOCK.hint
-    said = " ".join(part for part in (str(answer.status), code) if part)
-    return type_(doing, f"{why} ({said})", hint=hint, details=translator.redact(answer.text)[:MAX_DETAILS])
+        error_type, why, hint = BUSY if answer.status == 429 else UNAVAILABLE
+    clock_skew = clock_words(answer.text, answer.headers, datetime.now(UTC))
+    if issubclass(error_type, StorageLoginError) and clock_skew:
+        error_type = StorageClockError
+        why = clock_skew
+        hint = CLOCK.hint
+    status_and_code = " ".join(part for part in (str(answer.status), code) if part)
+    return error_type(
+        doing, f"{why} ({status_and_code})", hint=hint, details=translator.redact(answer.text)[:MAX_DETAILS]
+    )

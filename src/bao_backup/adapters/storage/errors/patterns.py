@@ -1,9 +1,8 @@
-"""The meaning of status codes and phrases in a store's answer, as tables. A test covers each row.
+"""Tables and patterns for interpreting a store's error responses. A test covers each table row.
 
-The first match counts: the code (in the provider's own table), a status without a body, the status, the
-class, then a phrase in the library's debug output.
-
-Reads details from a store's error: the missing permission, the bucket's region, and the store's clock.
+The first match wins: the error code (in the provider's own table), a status without a body, the status, the
+exception class, then a phrase in obstore's debug output. The functions extract details for the message: the
+missing permission, the bucket's region, and the clock skew.
 """
 
 from __future__ import annotations
@@ -37,8 +36,8 @@ _REGIONS = (
     re.compile(r"<Endpoint>([A-Za-z0-9.:-]{4,255})</Endpoint>"),
 )
 _REGION = re.compile(r"[a-z0-9-]{2,40}")
-#: A larger difference between the clocks explains a refused login. Stores allow at most 15 minutes, and this
-#: leaves time for the answer.
+#: A larger skew is reported as the cause of a rejected login. Stores allow at most 15 minutes, and this
+#: leaves time for the response.
 APART = timedelta(minutes=10)
 #: The time of the request, by this machine's clock.
 _OURS = re.compile(r"<RequestTime>([^<]{1,40})</RequestTime>")
@@ -47,7 +46,7 @@ _THEIRS = re.compile(r"(?:<ServerTime>|\bTime:)([0-9T:.-]{10,40}Z)")
 
 
 class SignMeaning(NamedTuple):
-    """The error type, the reason and the hint for one sign in an answer."""
+    """The error type, reason and hint that a code, status or phrase translates to."""
 
     type: type[StorageError]
     why: str
@@ -154,7 +153,7 @@ BY_STATUS: Mapping[int, SignMeaning] = {
 
 _LOOK_UP = "look up this code in the store's documentation"
 UNKNOWN = SignMeaning(StorageError, "the store rejected the request", _LOOK_UP)
-#: For answers with a code that no table has. With these statuses, the code could mean anything.
+#: For responses with a code that no table has. With these statuses, the code could mean anything.
 WITH_UNKNOWN_CODE: Mapping[int, SignMeaning] = {
     400: UNKNOWN,
     403: DENIED._replace(hint=f"{_LOOK_UP}, and check the permissions"),
@@ -166,7 +165,7 @@ WITH_UNKNOWN_CODE: Mapping[int, SignMeaning] = {
 #: The names that compatible stores have for NoSuchKey.
 MISSING = re.compile(r"(?i)no_?such_?(key|object|file)|(key|object|file)?_?not_?found")
 
-#: Answers without a body, such as those to HEAD: only their status is known.
+#: Responses without a body, such as those to HEAD: only their status is known.
 WITHOUT_BODY: Mapping[int, SignMeaning] = {
     400: SignMeaning(
         StorageError,
@@ -248,46 +247,59 @@ BY_WORDS: tuple[tuple[str, SignMeaning], ...] = (
 
 
 def permission_of(text: str) -> str:
-    """The missing permission, if the answer names it. Otherwise empty."""
-    return next((match[1] for pattern in _PERMISSIONS if (match := pattern.search(text))), "")
+    """Return the missing permission that a response names, or ""."""
+    return _first_match(_PERMISSIONS, text)
 
 
 def region_of(text: str, headers: Mapping[str, str]) -> str:
-    """The region or endpoint of the bucket, if the answer names it. Otherwise empty."""
+    """Return the bucket's region or endpoint if the response names it, or ""."""
     header = headers.get("x-amz-bucket-region", "")
     if _REGION.fullmatch(header):
         return header
-    return next((match[1] for pattern in _REGIONS if (match := pattern.search(text))), "")
+    return _first_match(_REGIONS, text)
+
+
+def _first_match(patterns: tuple[re.Pattern[str], ...], text: str) -> str:
+    """Return the group captured by the first pattern that matches, or ""."""
+    for pattern in patterns:
+        if match := pattern.search(text):
+            return match[1]
+    return ""
 
 
 def clock_difference(text: str, headers: Mapping[str, str], now: datetime) -> timedelta | None:
-    """How far this machine's clock is ahead of the store's. Negative if behind, None if unknown.
+    """Return how far this machine's clock is ahead of the store's: negative if behind, None if unknown.
 
     Args:
-        text: the answer's body.
-        headers: the answer's, by their names in lower case.
-        now: by our clock, when the answer came.
+        text: the response body.
+        headers: the response headers, keyed by lowercase name.
+        now: the local time at which the response arrived.
     """
-    theirs = _moment(_THEIRS, text) or _date(headers.get("date", ""))
-    return None if theirs is None else (_moment(_OURS, text) or now) - theirs
+    server_time = _moment(_THEIRS, text) or _date(headers.get("date", ""))
+    if server_time is None:
+        return None
+    request_time = _moment(_OURS, text) or now
+    return request_time - server_time
 
 
 def clock_words(text: str, headers: Mapping[str, str], now: datetime) -> str:
-    """Describe the error of this machine's clock, if it caused a refused login. Otherwise empty.
+    """Describe the clock skew if it is large enough to explain a rejected login. Otherwise return "".
 
-    As "this machine's clock is 20 min ahead of the store's"; for the arguments see `clock_difference`.
+    For example: "this machine's clock is 20 min ahead of the store's". The arguments are those of
+    `measure_clock_skew`.
     """
-    apart = clock_difference(text, headers, now)
-    if apart is None or abs(apart) <= APART:
+    skew = clock_difference(text, headers, now)
+    if skew is None or abs(skew) <= APART:
         return ""
-    minutes = abs(apart.total_seconds()) / 60
+    minutes = abs(skew.total_seconds()) / 60
     amount = f"{minutes:.0f} min"
     if minutes >= 120:
         amount = f"{minutes / 60:.1f} h" if minutes < 48 * 60 else f"{minutes / 60 / 24:.0f} days"
-    return f"this machine's clock is {amount} {'ahead of' if apart > timedelta() else 'behind'} the store's"
+    return f"this machine's clock is {amount} {'ahead of' if skew > timedelta() else 'behind'} the store's"
 
 
 def _moment(pattern: re.Pattern[str], text: str) -> datetime | None:
+    """Parse the ISO 8601 time that `pattern` captures, by default in UTC. None if absent or invalid."""
     match = pattern.search(text)
     if match is None:
         return None

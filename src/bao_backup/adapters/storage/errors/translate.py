@@ -1,8 +1,8 @@
-"""Translates the errors of the object store library into `core.errors`.
+"""Translates obstore's exceptions and a store's error responses into `core.errors`.
 
-The library (obstore) distinguishes many faults only in its message, which has the HTTP status, the <Code> of
-the store's answer, and the names of Rust's errors. The store's codes have their meaning from `StoreErrors`,
-the other signs from `signs`. `details` adds the missing permission, the region or the clock.
+obstore distinguishes many failures only in its message, which contains the HTTP status, the <Code> of the
+response, and the names of Rust errors. `StoreErrors` gives the meaning of a store's codes. `patterns` covers
+everything else, and extracts the missing permission, the region or the clock skew.
 """
 
 from __future__ import annotations
@@ -57,19 +57,19 @@ _STATUS = re.compile(r"status code: (\d{3})")
 _CODE = re.compile(r"<Code>([A-Za-z0-9][A-Za-z0-9.:_-]{0,63})</Code>")
 #: Headers of conditional writes, in the message of a store that does not support them.
 _CONDITION = re.compile(r"(?i)if-(?:none-)?match")
-#: Some answers repeat the request's signature, which names every header that it covers.
+#: Some responses repeat the request's signature, which names every header that it covers.
 _SIGNED_HEADERS = re.compile(r"(?i)SignedHeaders=[^,\s]*")
 #: Errors without a status that a proxy may have caused.
 _NO_ANSWER = (StorageUnreachableError, StorageUntrustedError, StorageUnavailableError)
 #: The actions on a single object that may be missing.
 _OF_ONE_OBJECT = ("read", "inspect", "delete")
-#: Errors that another login may avoid. Their other subtypes, locks and clocks, are the same for all.
+#: Errors that a different login may avoid. Their other subclasses (locks, clock skew) affect every login.
 _OF_THE_LOGIN = (StorageDeniedError, StorageLoginError, StorageExpiredError, StorageKeyError)
-#: Requests whose answers have no body.
+#: Marks the error of a HEAD request, whose response has no body.
 _BODILESS = "Error performing HEAD "
-#: The reason in Google's JSON answers.
+#: The reason in Google's JSON responses.
 _REASON = re.compile(r'"reason":\s*"([A-Za-z]+)"')
-#: Secrets in signed URLs, and in answers about signatures.
+#: Secrets in signed URLs, and in responses about signatures.
 _SECRET_QUERY = re.compile(r"(?i)\b(x-amz-(?:signature|credential|security-token)|sig|token)=[^&\s\"'>]*")
 _SECRET_ELEMENT = re.compile(
     r"<(AWSAccessKeyId|StringToSign|StringToSignBytes|SignatureProvided|CanonicalRequest"
@@ -83,7 +83,7 @@ _RETRIES = re.compile(r", after (\d+) retries, ")
 
 
 class _Answer(NamedTuple):
-    """An answer of the store, with the action of its request."""
+    """A store's error response, with the operation that caused it."""
 
     verb: str
     status: str
@@ -93,7 +93,7 @@ class _Answer(NamedTuple):
 
 
 class Translator:
-    """Translates exceptions of the library into our errors, without secrets."""
+    """Translates obstore's exceptions and error responses into our errors, redacting secrets."""
 
     def __init__(self, location: str, store: StoreErrors = NO_STORE, secrets: tuple[str, ...] = ()) -> None:
         """`store` has the codes of this provider. `secrets` are the values that must not appear anywhere."""
@@ -101,27 +101,27 @@ class Translator:
         self._store = store
         self._secrets: tuple[str, ...] = ()
         self.hide(*secrets)
-        #: Why there are no credentials. None if there are some, or if they were not needed yet.
+        #: The error of the last failed login. None if there are credentials, or none were needed yet.
         self.no_keys: BaoBackupError | None = None
         #: The proxy that the library's requests go through, by host and port; empty: none.
         self.proxy = ""
-        #: How to avoid the login of a person, if the credentials are from one.
+        #: How to disable the user's own login, if the credentials come from it.
         self.other_login = ""
 
     def add_other_login(self, error: StorageError) -> StorageError:
-        """Add `other_login` to the hint of a refusal, and return the error."""
+        """Append `user_login_hint` to the hint of a login or access error, and return the error."""
         if type(error) in _OF_THE_LOGIN and self.other_login not in error.hint:
             error.hint = f"{error.hint}; {self.other_login}"
         return error
 
     def hide(self, *secrets: str | None) -> None:
-        """Remove these values from all further errors, too."""
-        fresh = {s for s in secrets if s and len(s) > 3} - set(self._secrets)
-        self._secrets += tuple(fresh)
+        """Register secrets to redact from all later errors. Values under four characters are ignored."""
+        new_secrets = {secret for secret in secrets if secret and len(secret) > 3} - set(self._secrets)
+        self._secrets += tuple(new_secrets)
 
     @contextmanager
     def doing(self, verb: str, key: str = "") -> Iterator[None]:
-        """Translate exceptions that are raised inside. `verb` and `key` name the operation in the error."""
+        """Translate exceptions raised in the block. `verb` and `key` name the operation in the error."""
         try:
             yield
         except (BaoBackupError, KeyboardInterrupt, SystemExit, GeneratorExit):
@@ -130,18 +130,19 @@ class Translator:
             raise self.translate(error, verb, key) from None
 
     def translate(self, error: BaseException, verb: str, key: str = "") -> BaoBackupError:
-        """The meaning of `error`. The library's own message becomes the details."""
+        """Return our error for an obstore exception, with the redacted message as its details."""
         if self.no_keys is not None:
             return self.no_keys
-        doing, text = self.named(verb, key), str(error)
+        doing = self.named(verb, key)
+        text = str(error)
         details = self.redact(text)[:MAX_DETAILS]
         if not isinstance(error, tuple(BY_CLASS)) or isinstance(error, DEFECTS):
             return InternalError(
                 doing, f"the storage library failed ({type(error).__name__})", details=details
             )
-        answer = _Answer(verb, _found(_STATUS, text), _found(_CODE, text), text, {})
-        meaning = self._located(self._meaning(error, answer), answer, key)
-        translated = self._error(doing, meaning, answer, details)
+        response = _Answer(verb, _found(_STATUS, text), _found(_CODE, text), text, {})
+        meaning = self._located(self._meaning(error, response), response, key)
+        translated = self._error(doing, meaning, response, details)
         translated.retries = int(_found(_RETRIES, text) or 0)
         return translated
 
@@ -155,39 +156,39 @@ class Translator:
         *,
         creating: bool = False,
     ) -> StorageError:
-        """The error for an answer to one of our own requests, without the library.
+        """Return the error for a failed request that was sent without obstore.
 
         Args:
-            status: the status of the answer. 0: it has none, as one object in the answer to a bulk delete.
-            text: the body of the answer.
+            status: the HTTP status. 0 if there is none, as for one object in a bulk delete.
+            text: the response body.
             verb: the action, for the error.
             key: the object. Empty for the bucket itself.
-            headers: by their names in lower case. They contain the store's time and the bucket's region.
+            headers: keyed by lowercase name. They contain the store's time and the bucket's region.
             creating: the request had the condition that the object does not exist.
         """
         code = _found(_CODE, text) or _found(_REASON, text)
-        answer = _Answer(verb, str(status or ""), code, text, headers or {})
+        response = _Answer(verb, str(status or ""), code, text, headers or {})
         row = find_row(self._store.codes, code, text)
-        meaning = row.meaning if row else _by_status(answer.status, code)
+        meaning = row.meaning if row else _by_status(response.status, code)
         if creating and meaning is CHANGED:
             meaning = EXISTS
-        meaning = self._located(meaning, answer, key)
-        return self._error(self.named(verb, key), meaning, answer, self.redact(text)[:MAX_DETAILS])
+        meaning = self._located(meaning, response, key)
+        return self._error(self.named(verb, key), meaning, response, self.redact(text)[:MAX_DETAILS])
 
     @staticmethod
     def refuses_conditions(error: Exception) -> bool:
-        """Whether this error means that the store does not support conditional writes."""
+        """Return whether an error means that the store does not support conditional writes."""
         text = str(error)
         status = _found(_STATUS, text)
-        answer = _SIGNED_HEADERS.sub("", text)
-        return status == "501" or (status == "400" and _CONDITION.search(answer) is not None)
+        message = _SIGNED_HEADERS.sub("", text)
+        return status == "501" or (status == "400" and _CONDITION.search(message) is not None)
 
     def named(self, verb: str, key: str = "") -> str:
-        """Name the operation and its object, for errors."""
+        """Format an operation and its object for errors, such as "read s3://bucket/key"."""
         return f"{verb} {self._location}/{key}" if key else f"{verb} {self._location}"
 
     def redact(self, text: str) -> str:
-        """Remove signatures, keys and tokens."""
+        """Return `text` with signatures, keys and tokens redacted."""
         text = _SECRET_QUERY.sub(r"\1=REDACTED", text)
         text = _SECRET_ELEMENT.sub(r"<\1>REDACTED</\1>", text)
         text = _SECRET_QUOTE.sub("REDACTED", text)
@@ -196,45 +197,49 @@ class Translator:
         return text
 
     def _located(self, meaning: SignMeaning, answer: _Answer, key: str) -> SignMeaning:
-        """The meaning. An unknown 404 can mean a missing object only for requests for one object."""
-        missing = meaning in (NO_OBJECT, WITHOUT_BODY[404], UNKNOWN) and answer.status == "404"
-        if not missing or (key and answer.verb in _OF_ONE_OBJECT):
+        """Reinterpret an unrecognized 404 as a wrong address, unless the request was for a single object."""
+        is_not_found = meaning in (NO_OBJECT, WITHOUT_BODY[404], UNKNOWN) and answer.status == "404"
+        if not is_not_found or (key and answer.verb in _OF_ONE_OBJECT):
             return meaning
         return meaning if find_row(self._store.codes, answer.code, answer.text) else NO_ADDRESS
 
     def _meaning(self, error: BaseException, answer: _Answer) -> SignMeaning:
+        """Classify an obstore exception by its error code, status, class or message."""
         if answer.status and _BODILESS in answer.text:
             return WITHOUT_BODY.get(int(answer.status)) or _by_status(answer.status)
         row = find_row(self._store.codes, answer.code, answer.text)
         if row is None and not answer.status:
-            by_words = (meaning for words, meaning in BY_WORDS if words in answer.text)
-            return BY_CLASS.get(type(error)) or next(by_words, OTHER)
+            by_phrase = (meaning for phrase, meaning in BY_WORDS if phrase in answer.text)
+            return BY_CLASS.get(type(error)) or next(by_phrase, OTHER)
         meaning = row.meaning if row else _by_status(answer.status, answer.code)
-        # A failed create has the same answer as an outdated ETag, or is 304. The library's class tells them
-        # apart, but it has this class for every 409, too.
-        refused = meaning is CHANGED or answer.status == "304"
-        if refused and isinstance(error, exceptions.AlreadyExistsError):
+        # A failed create gets a 304, or the same response as a stale ETag. obstore's exception class
+        # distinguishes them, but is also used for every 409.
+        precondition_failed = meaning is CHANGED or answer.status == "304"
+        if precondition_failed and isinstance(error, exceptions.AlreadyExistsError):
             return EXISTS
-        return CHANGED if refused else meaning
+        return CHANGED if precondition_failed else meaning
 
     def _error(self, doing: str, meaning: SignMeaning, answer: _Answer, details: str) -> StorageError:
-        """The error for this meaning, with further details from the answer."""
-        type_, why, hint = meaning
-        clock = clock_words(answer.text, answer.headers, datetime.now(UTC))
-        if issubclass(type_, StorageLoginError) and clock:
-            type_, why, hint = CLOCK.type, clock, CLOCK.hint
+        """Build the error for a meaning, adding the clock skew, region, permission or proxy involved."""
+        error_type, why, hint = meaning
+        clock_skew = clock_words(answer.text, answer.headers, datetime.now(UTC))
+        if issubclass(error_type, StorageLoginError) and clock_skew:
+            error_type = CLOCK.type
+            why = clock_skew
+            hint = CLOCK.hint
         elif meaning is ELSEWHERE and (region := region_of(answer.text, answer.headers)):
             why = f"{why}: {region}"
-        elif type_ is DENIED.type and hint is None:
-            needed = permission_of(answer.text) or self._store.permissions.get(answer.verb)
-            hint = f"grant these credentials {needed}" if needed else None
-        elif type_ is StorageKeyError and (permission := permission_of(answer.text)):
+        elif error_type is DENIED.type and hint is None:
+            required_permission = permission_of(answer.text) or self._store.permissions.get(answer.verb)
+            hint = f"grant these credentials {required_permission}" if required_permission else None
+        elif error_type is StorageKeyError and (permission := permission_of(answer.text)):
             hint = f"grant {permission} on the key, and check the key's state"
-        elif self.proxy and not answer.status and issubclass(type_, _NO_ANSWER):
-            why, hint = f"{why}, through the proxy {self.proxy}", PROXY_HINT
+        elif self.proxy and not answer.status and issubclass(error_type, _NO_ANSWER):
+            why = f"{why}, through the proxy {self.proxy}"
+            hint = PROXY_HINT
         codes = " ".join(part for part in (answer.status, answer.code) if part)
         why = f"{why} ({codes})" if codes else why
-        return self.add_other_login(type_(doing, why, hint=hint, details=details))
+        return self.add_other_login(error_type(doing, why, hint=hint, details=details))
 
 
 def _found(pattern: re.Pattern[str], text: str) -> str:
@@ -243,7 +248,7 @@ def _found(pattern: re.Pattern[str], text: str) -> str:
 
 
 def _by_status(status: str, code: str = "") -> SignMeaning:
-    """The meaning of an answer without a code, or with one that the store's table lacks."""
+    """Classify a response by its status, when it has no code or one missing from the store's table."""
     if not status:
         return UNKNOWN
     if code and int(status) in WITH_UNKNOWN_CODE and not (status == "404" and MISSING.fullmatch(code)):

@@ -1,4 +1,4 @@
 """A folder as a store: on a local disk or a mounted volume.
 
-Never shows a file that is not whole and synced. Start with `open`.
+A file never becomes visible before it is complete and synced. Start with `open`.
 """

@@ -1,4 +1,4 @@
-"""Walks through a folder by descriptors, and translates the operating system's errors."""
+"""Traverses a folder using file descriptors, and translates OS errors."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from bao_backup.core.errors import storage as storage_errors
 from bao_backup.core.errors.storage import StorageError, StorageQuotaError
 from bao_backup.ownership import foreign_file, make_folder
 
-#: Rights for the owner and its group. The umask may remove some.
+#: Permissions for the owner and its group. The umask may remove some.
 FOLDER_MODE = 0o750
 FILE_MODE = 0o640
 
@@ -70,57 +70,61 @@ class FolderEntry(NamedTuple):
 
 
 class Disk:
-    """One folder. Its paths are lists of names, walked without following symbolic links."""
+    """A store's root folder. Paths below it are lists of names, resolved without following symlinks."""
 
     def __init__(self, path: str, *, require_mount: bool = False) -> None:
         self.path = path
         self.location = f"file://{path}"
         self._require_mount = require_mount
-        #: No thread writes into a new folder before that has its owner.
+        #: Keeps other threads from writing into a new folder before its owner is set.
         self._creating = threading.Lock()
 
     @contextmanager
     def doing(self, verb: str, key: str = "") -> Iterator[None]:
-        """Translate the operating system's errors. `verb` and `key` name the operation."""
+        """Translate an OSError raised in the block. `verb` and `key` name the operation in the error."""
         try:
             yield
         except OSError as error:
             doing = f"{verb} {self.location}/{key}" if key else f"{verb} {self.location}"
-            type_, why = BY_ERRNO.get(error.errno or 0, (StorageError, "the file system returned an error"))
-            hint = _WHO_MAY if type_ is storage_errors.StorageDeniedError else None
+            error_type, why = BY_ERRNO.get(
+                error.errno or 0, (StorageError, "the file system returned an error")
+            )
+            hint = _WHO_MAY if error_type is storage_errors.StorageDeniedError else None
             if error.errno in {errno.EACCES, errno.EPERM}:
                 why += foreign_file(Path(self.path, key))  # not in the hint, which retention does not report
-            raise type_(doing, why, hint=hint, details=str(error)) from error
+            raise error_type(doing, why, hint=hint, details=str(error)) from error
 
     def open(self, names: Sequence[str], *, create: bool = False) -> int:
-        """Open a folder. The caller closes it. `create` makes missing folders, but never the first.
+        """Open a folder and return its descriptor, which the caller must close.
+
+        With `create`, missing folders are created, except for the root.
 
         Raises:
-            BucketNotFoundError: the first folder does not exist, or the required disk is not mounted.
-            OSError: another failure, which `doing` translates.
+            BucketNotFoundError: the root folder does not exist, or the required disk is not mounted.
+            OSError: another failure, which `translate_errors` translates.
         """
         folder = self._open_first()
         for name in names:
             try:
                 with self._creating if create else nullcontext():
-                    inner = _open_inner(folder, name, self.path, create=create)
+                    subfolder = _open_inner(folder, name, self.path, create=create)
             finally:
                 os.close(folder)
-            folder = inner
+            folder = subfolder
         return folder
 
     def entries(self, names: Sequence[str]) -> list[FolderEntry]:
-        """The entries of a folder, in the order of keys. Empty if the folder does not exist.
+        """Return a folder's entries in key order, or [] if the folder does not exist.
 
-        Only files and folders, and only with names that a key can have.
+        Only regular files and folders with valid UTF-8 names are included.
         """
         try:
             folder = self.open(names)
         except (FileNotFoundError, NotADirectoryError):
             return []
         try:
-            with os.scandir(folder) as found:
-                entries = [entry for each in found if (entry := _entry(each)) is not None]
+            with os.scandir(folder) as dir_entries:
+                entries = [entry for entry in map(_entry, dir_entries) if entry is not None]
         finally:
             os.close(folder)
         return sorted(entries, key=lambda entry: entry.name + "/" if entry.is_folder else entry.name)
@@ -151,12 +155,13 @@ class Disk:
 
 
 def _is_mounted(folder: int) -> bool:
-    """Whether the open folder is the root of another file system than the folder above it.
+    """Return whether an open folder is on a different file system than its parent.
 
-    A bind mount does not count: systemd makes one for each path of a service, whether a disk is there or not.
+    A bind mount does not count: systemd creates one for each path of a service, whether or not a disk is
+    mounted.
     """
-    above = os.stat("..", dir_fd=folder)
-    return os.fstat(folder).st_dev != above.st_dev
+    parent = os.stat("..", dir_fd=folder)
+    return os.fstat(folder).st_dev != parent.st_dev
 
 
 def _open_inner(folder: int, name: str, where: str, *, create: bool) -> int:
@@ -166,13 +171,14 @@ def _open_inner(folder: int, name: str, where: str, *, create: bool) -> int:
     except FileNotFoundError:
         if not create:
             raise
-    # Always sync: another process may have created it without a sync so far.
+    # Always sync: another process may have created the folder and not synced it yet.
     make_folder(folder, name, FOLDER_MODE, where)
     os.fsync(folder)
     return os.open(name, flags, dir_fd=folder)
 
 
 def _entry(each: os.DirEntry[str]) -> FolderEntry | None:
+    """Stat a directory entry. Return None if it has vanished, or cannot be an object or folder."""
     try:
         each.name.encode()
         status = each.stat(follow_symlinks=False)

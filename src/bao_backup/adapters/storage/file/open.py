@@ -1,4 +1,4 @@
-"""Opens a folder, from a target."""
+"""Opens a target's folder as a store."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.configuration import ConfigurationError
 
 
-def open_folder(target: Target, _credentials: Mapping[str, str], _again: object = None) -> FolderStore:
+def open_folder(target: Target, _credentials: Mapping[str, str], _reload: object = None) -> FolderStore:
     """Open the folder `target.path`. A missing folder is an error at the first use.
 
     Raises:

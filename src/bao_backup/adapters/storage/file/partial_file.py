@@ -1,9 +1,7 @@
-"""A file that is being written: locked, invisible as an object, and removed after a failure.
+"""Atomic writes through partial files, which are locked, hidden from listings, and removed on failure.
 
-The lock, flock(2), shows whether the writer still lives: the kernel releases it when the process ends, even
-by SIGKILL. So abandoned files are recognised without a timeout.
-
-The system calls for partial files. Their results depend on the file system, and on other programs.
+The flock(2) lock shows whether the writer is alive: the kernel releases it when the process exits, even on
+SIGKILL. Abandoned files are therefore detected without a timeout.
 """
 
 from __future__ import annotations
@@ -30,7 +28,7 @@ _WRITE_BEHIND = 16 << 20
 
 
 class SystemCalls(NamedTuple):
-    """Python's functions for these calls. Tests pass others, to simulate file systems."""
+    """The system calls whose results depend on the file system and on other processes. Tests replace them."""
 
     open: Callable[..., int] = os.open
     write: Callable[[int, memoryview], int] = os.write
@@ -43,7 +41,7 @@ SYSTEM = SystemCalls()
 
 
 class _PartialFileLock(Enum):
-    """The owner of a partial file's lock."""
+    """The result of trying to lock a file."""
 
     OURS = "ours"
     TAKEN = "another's"
@@ -52,7 +50,7 @@ class _PartialFileLock(Enum):
 
 
 def is_partial(name: str) -> bool:
-    """Whether this is the name of a partial file."""
+    """Return whether this is the name of a partial file."""
     return _NAME.fullmatch(name) is not None
 
 
@@ -64,10 +62,11 @@ class PartialFile:
         self._calls = calls
         self._name, self._file = _new(folder, calls)
         self.has_links = True
-        self._size = self._advised = 0
+        self._size = 0
+        self._advised = 0
 
     def hand_over(self, where: str) -> None:
-        """Give the file to the folder's owner. `where` names the store in a warning."""
+        """Change the file's owner to the folder's owner. `location` names the store in a warning."""
         hand_over(self._file, self._folder, where)
 
     def write(self, chunk: bytes) -> None:
@@ -77,13 +76,13 @@ class PartialFile:
             rest = rest[self._calls.write(self._file, rest) :]
         self._size += len(chunk)
         if self._size - self._advised >= _WRITE_BEHIND and hasattr(os, "posix_fadvise"):
-            # Linux starts to write at this advice, so little is left for fsync, which reports all errors.
+            # This makes Linux start writeback, so little is left for fsync, which reports all errors.
             with suppress(OSError):
                 os.posix_fadvise(self._file, self._advised, 0, os.POSIX_FADV_DONTNEED)
             self._advised = self._size
 
     def rename(self, name: str) -> os.stat_result:
-        """Give the file the name `name`, and replace any other object. It is on disk when this returns."""
+        """Rename the file to `name`, replacing any existing object. It is on disk when this returns."""
         os.fsync(self._file)
         os.rename(self._name, name, src_dir_fd=self._folder, dst_dir_fd=self._folder)
         self._name = ""
@@ -91,16 +90,16 @@ class PartialFile:
         return os.fstat(self._file)
 
     def replace(self, name: str, expected: Callable[[os.stat_result], bool]) -> os.stat_result | None:
-        """Replace the expected object `name`.
+        """Replace the object `name` with this file, if `is_expected` accepts the existing one.
 
-        Returns None if another object has the name, or is about to replace it. Raises FileNotFoundError if
-        there is none.
+        Returns None if it is a different object, or another writer is about to replace it. Raises
+        FileNotFoundError if it does not exist.
         """
-        with _expected(self._folder, name, expected, self._calls) as found:
-            return self.rename(name) if found else None
+        with _expected(self._folder, name, expected, self._calls) as matches:
+            return self.rename(name) if matches else None
 
     def link(self, name: str) -> os.stat_result:
-        """Give the file the name `name`, or raise FileExistsError. It is on disk when this returns.
+        """Hard-link the file as `name`, or raise FileExistsError. It is on disk when this returns.
 
         Some file systems have no hard links (FAT, many network shares). There this checks first whether the
         name is free, and sets `has_links` to False: another program may take the name in between.
@@ -134,15 +133,15 @@ def unlink_expected(
     folder: int, name: str, expected: Callable[[os.stat_result], bool], calls: SystemCalls = SYSTEM
 ) -> bool:
     """Remove the object `name` if it is the expected one. Returns whether it was removed. Raises OSError."""
-    with _expected(folder, name, expected, calls) as found:
-        if found:
+    with _expected(folder, name, expected, calls) as matches:
+        if matches:
             calls.unlink(name, dir_fd=folder)
             os.fsync(folder)
-    return found
+    return matches
 
 
 def remove_if_dead(folder: int, name: str, calls: SystemCalls = SYSTEM) -> bool:
-    """Remove a partial file that no process is writing. Raises OSError."""
+    """Remove a partial file unless a process may be writing it. Return True if removed. Raises OSError."""
     try:
         file = calls.open(name, os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
     except FileNotFoundError:
@@ -165,14 +164,15 @@ def _expected(
     """Lock the object `name`, and yield whether it is the expected one."""
     file = calls.open(name, os.O_RDWR | os.O_NOFOLLOW | os.O_CLOEXEC, dir_fd=folder)
     try:
-        ours = _lock(file, calls) is not _PartialFileLock.TAKEN
+        is_uncontended = _lock(file, calls) is not _PartialFileLock.TAKEN
         # Another file may have taken the name before this one was locked.
-        yield ours and expected(os.stat(name, dir_fd=folder, follow_symlinks=False))
+        yield is_uncontended and expected(os.stat(name, dir_fd=folder, follow_symlinks=False))
     finally:
         os.close(file)
 
 
 def _new(folder: int, calls: SystemCalls) -> tuple[str, int]:
+    """Create and lock a partial file with a random name. Return its name and descriptor."""
     while True:
         name = f".bao-backup-{os.urandom(8).hex()}.partial"
         flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
@@ -184,7 +184,7 @@ def _new(folder: int, calls: SystemCalls) -> tuple[str, int]:
 
 
 def _lock(file: int, calls: SystemCalls) -> _PartialFileLock:
-    """Take the lock. Without locks in the file system, partial files are never swept."""
+    """Try to lock a file without blocking. If the file system has no locks, partial files are never swept."""
     try:
         calls.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:

@@ -1,6 +1,6 @@
-"""A folder behind the port `Store`: on a local disk or a mounted volume.
+"""Implements the `Store` port for a folder on a local disk or a mounted volume.
 
-docs/decisions/0002-file-store.md says why it uses the operating system's calls.
+docs/decisions/0002-file-store.md explains why it uses system calls directly.
 """
 
 from __future__ import annotations
@@ -34,27 +34,27 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import DEAD_AFTER, MIB, check_key, check_prefix
 
 CHUNK = MIB
-#: The latest accepted time of a file, in the year 2200. Owners may set any time.
+#: Modification times are clamped to the year 2200, since a file's owner can set any time.
 _LATEST = datetime(2200, 1, 1, tzinfo=UTC).timestamp()
 
 
 class FolderStore:
-    """Objects as files below one folder. Safe for use by several threads and programs."""
+    """Stores objects as files below one folder. Safe for use by several threads and processes."""
 
     def __init__(self, path: str, *, require_mount: bool = False, calls: SystemCalls = SYSTEM) -> None:
-        """`require_mount`: every operation fails while no disk is mounted at the path."""
+        """With `require_mount`, every operation fails unless a disk is mounted at `path`."""
         self._disk = Disk(path, require_mount=require_mount)
         self._calls = calls
         self._conditional = True
 
     @property
     def location(self) -> str:
-        """Such as "file:///backups"."""
+        """The folder's URL, such as "file:///backups"."""
         return self._disk.location
 
     @property
     def conditional(self) -> bool:
-        """False as soon as the file system is known to have no hard links."""
+        """Whether `create` is atomic. False once the file system is known to have no hard links."""
         return self._conditional
 
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
@@ -70,7 +70,7 @@ class FolderStore:
             close(chunks)
 
     def create(self, key: str, body: bytes) -> Stored:
-        """As `put`, but with link(2), which never replaces a file."""
+        """Write a new file like `put`, but publish it with link(2), which never overwrites a file."""
         with self._partial("create", key) as (partial, name), self._disk.doing("create", key):
             partial.write(body)
             status = partial.link(name)
@@ -78,18 +78,19 @@ class FolderStore:
             return _stored(key, status)
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """As `put`, if the name still belongs to the file that `stored` describes.
+        """Replace the file that `stored` describes, if it is unchanged.
 
         The lock only excludes other `replace` calls, not a simultaneous `put` or `delete`.
         """
-        doing, key = f"replace {self.location}/{stored.key}", stored.key
+        key = stored.key
+        doing = f"replace {self.location}/{key}"
         try:
             with (
                 self._partial("replace", key, create=False) as (partial, name),
                 self._disk.doing("replace", key),
             ):
                 partial.write(body)
-                status = partial.replace(name, lambda there: _etag(there) == stored.etag)
+                status = partial.replace(name, lambda current: _etag(current) == stored.etag)
         except ObjectNotFoundError as error:
             raise ObjectChangedError(doing, "the file was deleted in the meantime") from error
         if status is None:
@@ -97,11 +98,11 @@ class FolderStore:
         return _stored(key, status)
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """Read the file that has the name now, even if it is replaced meanwhile."""
+        """Stream a file. Once it is open, replacing it does not affect the read."""
         return self._read(key, _names(key), etag)
 
     def head(self, key: str) -> Stored:
-        """One stat(2)."""
+        """Return a file's metadata, from stat(2)."""
         *folders, name = _names(key)
         with self._disk.doing("inspect", key), self._folder(folders) as folder:
             status = os.stat(name, dir_fd=folder, follow_symlinks=False)
@@ -117,7 +118,7 @@ class FolderStore:
                 yield _stored(key, entry.status)
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
-        """As `list`: a folder has no tiers."""
+        """List the objects like `list`, since a folder has no tiers."""
         return self.list(prefix)
 
     def exempt(self, _key: str, _until: datetime | None, /) -> bool:
@@ -135,7 +136,7 @@ class FolderStore:
             return
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """As `delete`, if the name still belongs to that file.
+        """Delete the file that `stored` describes, if it is unchanged.
 
         The lock excludes `replace`, but not a simultaneous `put`.
         """
@@ -143,7 +144,7 @@ class FolderStore:
         try:
             with self._disk.doing("delete", stored.key), self._folder(folders) as folder:
                 deleted = unlink_expected(
-                    folder, name, lambda there: _etag(there) == stored.etag, self._calls
+                    folder, name, lambda current: _etag(current) == stored.etag, self._calls
                 )
         except ObjectNotFoundError:
             return
@@ -153,24 +154,24 @@ class FolderStore:
             )
 
     def delete_many(self, keys: Sequence[str]) -> Mapping[str, StorageError]:
-        """As `delete`, but each folder is synced once."""
-        inside: dict[tuple[str, ...], list[str]] = {}
+        """Delete files, syncing each folder only once. Return the errors by key."""
+        keys_by_folder: dict[tuple[str, ...], list[str]] = {}
         for key in keys:
-            inside.setdefault(tuple(_names(key)[:-1]), []).append(key)
-        failed: dict[str, StorageError] = {}
-        for folders, there in inside.items():
+            keys_by_folder.setdefault(tuple(_names(key)[:-1]), []).append(key)
+        errors: dict[str, StorageError] = {}
+        for folders, folder_keys in keys_by_folder.items():
             try:
                 with self._disk.doing("delete", "/".join(folders)), self._folder(folders) as folder:
-                    failed |= self._delete_in(folder, there)
+                    errors |= self._delete_in(folder, folder_keys)
                     os.fsync(folder)
             except ObjectNotFoundError:  # there is no such folder
                 continue
             except StorageError as error:
-                failed |= dict.fromkeys(there, error)
-        return failed
+                errors |= dict.fromkeys(folder_keys, error)
+        return errors
 
-    def sweep(self, prefix: str, _dead_after: float = DEAD_AFTER) -> int:
-        """Remove partial files whose writer has ended."""
+    def sweep(self, prefix: str, _abandoned_after: float = DEAD_AFTER) -> int:
+        """Remove the partial files whose writer has exited, and return their number."""
         swept = 0
         for names, entry in self._walk(_folders(prefix)):
             if is_partial(entry.name):
@@ -182,15 +183,19 @@ class FolderStore:
         return swept
 
     def now(self, prefix: str) -> datetime:
-        """Touch the folder, which needs no block and no inode. A share takes the time from its server."""
+        """Return the file system's time, by touching the folder and reading its modification time.
+
+        That needs no free block or inode. A network share takes the time from its server.
+        """
         with self._disk.doing("read the clock of", prefix), self._folder(_folders(prefix)) as folder:
             os.utime(folder)
             return _stored(prefix, os.fstat(folder)).modified
 
     def describe(self) -> StoreFacts:
-        """The facts that the file system reports about the folder and its disk."""
+        """Return the folder's owner and mode, and the free space on its disk."""
         with self._disk.doing("inspect"), self._folder([]) as folder:
-            status, disk = os.fstat(folder), os.fstatvfs(folder)
+            status = os.fstat(folder)
+            disk = os.fstatvfs(folder)
         mode = stat.S_IMODE(status.st_mode)
         return StoreFacts(
             free=disk.f_bavail * disk.f_frsize,
@@ -198,7 +203,7 @@ class FolderStore:
         )
 
     def _delete_in(self, folder: int, keys: Sequence[str]) -> dict[str, StorageError]:
-        failed: dict[str, StorageError] = {}
+        errors: dict[str, StorageError] = {}
         for key in keys:
             try:
                 with self._disk.doing("delete", key):
@@ -206,8 +211,8 @@ class FolderStore:
             except ObjectNotFoundError:
                 continue
             except StorageError as error:
-                failed[key] = error
-        return failed
+                errors[key] = error
+        return errors
 
     def _read(self, key: str, names: Sequence[str], etag: str | None) -> Iterator[bytes]:
         with self._disk.doing("read", key), self._folder(names[:-1]) as folder:
@@ -222,33 +227,35 @@ class FolderStore:
                 raise ObjectChangedError(
                     f"read {self.location}/{key}", "the file was replaced in the meantime"
                 )
-            rest = status.st_size
-            while rest:
+            remaining = status.st_size
+            while remaining:
                 with self._disk.doing("read", key):
-                    chunk = os.read(file, min(CHUNK, rest))
+                    chunk = os.read(file, min(CHUNK, remaining))
                 if not chunk:
                     raise ObjectChangedError(
                         f"read {self.location}/{key}", "the file was truncated while it was being read"
                     )
-                rest -= len(chunk)
+                remaining -= len(chunk)
                 yield chunk
         finally:
             os.close(file)
 
     def _walk(self, names: Sequence[str]) -> Iterator[tuple[Sequence[str], FolderEntry]]:
-        """The files below a folder, by name. Unreadable folders of the system are skipped."""
-        waiting = [(tuple(names), self._entries(names))]
-        while waiting:
-            folder, entries = waiting[-1]
+        """Yield each file below a folder with its parent's path, in key order."""
+        stack = [(tuple(names), self._entries(names))]
+        while stack:
+            folder, entries = stack[-1]
             entry = next(entries, None)
             if entry is None:
-                waiting.pop()
+                stack.pop()
             elif entry.is_folder:
-                waiting.append(((*folder, entry.name), self._entries((*folder, entry.name), below=True)))
+                subfolder = (*folder, entry.name)
+                stack.append((subfolder, self._entries(subfolder, below=True)))
             else:
                 yield folder, entry
 
     def _entries(self, names: Sequence[str], *, below: bool = False) -> Iterator[FolderEntry]:
+        """List a folder. An unreadable system subfolder counts as empty."""
         try:
             with self._disk.doing("list", "/".join(names)):
                 return iter(self._disk.entries(names))
@@ -268,6 +275,7 @@ class FolderStore:
 
     @contextmanager
     def _partial(self, verb: str, key: str, *, create: bool = True) -> Iterator[tuple[PartialFile, str]]:
+        """Yield a new partial file in the key's folder, and the file's final name."""
         *folders, name = _names(key)
         with self._disk.doing(verb, key):
             folder = self._disk.open(folders, create=create)

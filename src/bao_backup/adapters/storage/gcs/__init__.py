@@ -1,4 +1,4 @@
-"""Google Cloud Storage: target and credentials in, an open bucket out.
+"""The store adapter for Google Cloud Storage.
 
 Never uses credentials of this machine that the target does not allow. Start with `open`.
 """

@@ -16,10 +16,11 @@ class _Response(NamedTuple):
 
 
 class GoogleRequest(NamedTuple):
-    """A transport as google-auth's `Request`."""
+    """Adapts a `Transport` to google-auth's `Request` interface."""
 
     transport: Transport
-    #: Replaces scheme and host. The library reads the address of the metadata service only once.
+    #: Replaces each URL's scheme and host, because google-auth reads the metadata service's address only
+    #: once.
     origin: str = ""
 
     def __call__(
@@ -32,5 +33,5 @@ class GoogleRequest(NamedTuple):
     ) -> _Response:
         if self.origin:
             url = self.origin + urlsplit(url)._replace(scheme="", netloc="").geturl()
-        answer = self.transport.send(method, url, headers or {}, body)
-        return _Response(answer.status, {"content-type": "text/plain", **answer.headers}, answer.body)
+        response = self.transport.send(method, url, headers or {}, body)
+        return _Response(response.status, {"content-type": "text/plain", **response.headers}, response.body)

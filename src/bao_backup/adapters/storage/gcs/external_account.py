@@ -44,16 +44,16 @@ class CredentialSource(msgspec.Struct):
 
     @property
     def in_words(self) -> str:
-        """For errors, without a query."""
+        """The source's name in errors, without the URL's query."""
         return f"the token in {self.file}" if self.file else f"the token from {self.url.partition('?')[0]}"
 
 
 class AmazonToken(NamedTuple):
-    """A signed request to AWS for our identity. Google sends it."""
+    """The source of an AWS subject token: a signed request for our identity, which Google sends to AWS."""
 
     url: str
     identity: AmazonIdentity
-    #: Empty: use the machine's metadata service, at `metadata`.
+    #: Empty: fetch it from the instance metadata service at `metadata_url`.
     region: str
     metadata: str
     in_words: str = "the AWS identity"
@@ -65,9 +65,9 @@ Subject = CredentialSource | AmazonToken
 def choose_subject(
     source: CredentialSource, name: str, environment: Mapping[str, str], doing: str
 ) -> Subject:
-    """Check a source. Reads no token, and sends no request. Raises ConfigurationError.
+    """Validate a `credential_source`, and return the subject token's source. Raises ConfigurationError.
 
-    `name` is that of the configuration, and `doing` the action, for errors.
+    Reads no token and sends no request. In errors, `name` names the configuration and `doing` the action.
     """
     if source.executable is not None:
         why = f"{name}: credential_source is an executable, which bao-backup does not run"
@@ -76,15 +76,16 @@ def choose_subject(
             why,
             hint="have the executable write its token to a file, and use that file as credential_source",
         )
-    if fault := _fault_at_amazon(source) if source.environment_id else _fault(source):
+    problem = _fault_at_amazon(source) if source.environment_id else _fault(source)
+    if problem:
         raise ConfigurationError(
-            doing, f"{name}: credential_source {fault}", hint="generate the credentials file again"
+            doing, f"{name}: credential_source {problem}", hint="generate the credentials file again"
         )
     return _of_amazon(source, environment, doing) if source.environment_id else source
 
 
 def is_local(url: str) -> bool:
-    """Whether this is a service of the machine itself."""
+    """Return whether a URL's host is localhost, or a loopback or link-local address."""
     host = _parts(url).hostname or ""
     try:
         address = ip_address(host)
@@ -94,17 +95,22 @@ def is_local(url: str) -> bool:
 
 
 def _fault(source: CredentialSource) -> str:
-    """What is wrong with a file or a service. No value is shown: it may be a secret."""
-    form, parts = source.format, _parts(source.url)
-    if form.type != "text" and not (form.type == "json" and form.subject_token_field_name):
+    """Return what is wrong with a file or URL source, or "". Values are omitted: they may be secret."""
+    token_format = source.format
+    parts = _parts(source.url)
+    if token_format.type != "text" and not (
+        token_format.type == "json" and token_format.subject_token_field_name
+    ):
         return "has a format that is neither text nor json with subject_token_field_name"
-    if source.file or not source.url:
-        return "" if source.file else "has no file, url or environment_id"
-    safe = parts.scheme == "https" or (parts.scheme == "http" and is_local(source.url))
-    if not (parts.hostname and safe) or parts.username or parts.fragment:
+    if source.file:
+        return ""
+    if not source.url:
+        return "has no file, url or environment_id"
+    is_secure = parts.scheme == "https" or (parts.scheme == "http" and is_local(source.url))
+    if not (parts.hostname and is_secure) or parts.username or parts.fragment:
         return "has a url that is neither https nor local to this machine"
-    valid = all(_HEADER.fullmatch("\n".join(header)) for header in source.headers.items())
-    return "" if valid else "has an invalid header"
+    has_valid_headers = all(_HEADER.fullmatch("\n".join(header)) for header in source.headers.items())
+    return "" if has_valid_headers else "has an invalid header"
 
 
 def _fault_at_amazon(source: CredentialSource) -> str:
@@ -115,6 +121,7 @@ def _fault_at_amazon(source: CredentialSource) -> str:
 
 
 def _parts(url: str) -> SplitResult:
+    """Split a URL. An invalid one gives empty parts."""
     try:
         parts = urlsplit(url)
         return parts if parts.port != 0 else urlsplit("")
@@ -123,14 +130,14 @@ def _parts(url: str) -> SplitResult:
 
 
 def _of_amazon(source: CredentialSource, environment: Mapping[str, str], doing: str) -> AmazonToken:
-    """Use the AWS identity by the rules of `s3.identity`, with the URL of this configuration."""
-    # Loaded late: identities of one cloud for another are rare.
+    """Build an AWS subject token source, choosing the identity by the rules of `s3.identity`."""
+    # Imported lazily: using an AWS identity for Google Cloud is rare.
     from bao_backup.adapters.storage.s3.endpoints import instance_service  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.identity import choose_identity  # noqa: PLC0415
 
     region = environment.get("AWS_REGION", "").strip() or environment.get("AWS_DEFAULT_REGION", "").strip()
-    metadata = instance_service(environment)
-    if not region and not metadata:
+    metadata_url = instance_service(environment)
+    if not region and not metadata_url:
         raise ConfigurationError(doing, "the AWS region is unknown", hint="set AWS_REGION")
     identity = choose_identity(Target(), {}, region or _ANY_REGION, environment, doing)
-    return AmazonToken(source.regional_cred_verification_url, identity, region, metadata)
+    return AmazonToken(source.regional_cred_verification_url, identity, region, metadata_url)

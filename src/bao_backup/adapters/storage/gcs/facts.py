@@ -59,20 +59,20 @@ prepare_for_threads(_Bucket)
 
 
 def ask_facts(client: GcsClient) -> StoreFacts:
-    """Read the bucket's facts. This needs the right storage.buckets.get.
+    """Fetch the bucket's facts. Without the permission storage.buckets.get, they are unknown.
 
-    Raises StorageError if the bucket does not respond, or denies the request.
+    Raises StorageError for any other failure.
     """
     path = f"/storage/v1/b/{client.quoted_bucket}?fields={quote(_FIELDS, safe='')}"
     try:
-        answer = client.get("inspect", path)
+        response = client.get("inspect", path)
     except StorageDeniedError:
-        unseen = UnknownFact.NOT_PERMITTED
+        unknown = UnknownFact.NOT_PERMITTED
         return StoreFacts(
-            versioning=unseen, lock=unseen, lifecycle=unseen, abandoned=_ABANDONED, encryption=unseen
+            versioning=unknown, lock=unknown, lifecycle=unknown, abandoned=_ABANDONED, encryption=unknown
         )
     try:
-        bucket = msgspec.json.decode(answer.body, type=_Bucket)
+        bucket = msgspec.json.decode(response.body, type=_Bucket)
     except msgspec.MsgspecError as error:
         raise StorageError(
             client.translator.named("inspect"), "the response is not valid bucket metadata"
@@ -84,26 +84,30 @@ def _facts(bucket: _Bucket) -> StoreFacts:
     policy = bucket.retention_policy
     seconds = policy.retention_period if policy else "0"
     days = int(seconds) / _DAY if seconds.isdecimal() else 0
-    by_object = bucket.object_retention is not None and bucket.object_retention.mode == "Enabled"
+    has_object_retention = bucket.object_retention is not None and bucket.object_retention.mode == "Enabled"
     return StoreFacts(
         versioning=bucket.versioning.enabled,
-        lock=bool(days) or by_object,
+        lock=bool(days) or has_object_retention,
         lock_default=f"for {days:g} days, by the bucket's retention policy" if days else "",
-        lifecycle=tuple(rule for each in bucket.lifecycle.rule for rule in _expiries(each)),
+        lifecycle=tuple(expiry for rule in bucket.lifecycle.rule for expiry in _expiries(rule)),
         abandoned=_ABANDONED,
         encryption=bucket.encryption.default_kms_key_name or "Google-managed keys",
     )
 
 
 def _expiries(rule: _Rule) -> list[ExpiryRule]:
-    """The expiry rules in a lifecycle rule, one for each prefix."""
+    """Convert a lifecycle rule that deletes live objects into one ExpiryRule per prefix."""
     date = "" if "age" in rule.condition else str(rule.condition.get("createdBefore", ""))
-    # Without an age, a rule acts at once, unless a condition is about old versions or a custom time.
+    # Without an age, a rule acts immediately, unless a condition is about old versions or a custom time.
     age = rule.condition.get("age", 0 if rule.condition.keys() <= _AT_ONCE else None)
     if rule.action.type != "Delete" or not isinstance(age, int) or rule.condition.get("isLive") is False:
         return []
-    named = rule.condition.get("matchesPrefix")
-    prefixes = [str(each) for each in named] if isinstance(named, list) and named else [""]
+    matches_prefix = rule.condition.get("matchesPrefix")
+    prefixes = (
+        [str(prefix) for prefix in matches_prefix]
+        if isinstance(matches_prefix, list) and matches_prefix
+        else [""]
+    )
     conditional = bool(rule.condition.keys() - _PLAIN)
     return [
         ExpiryRule(prefix=prefix, days=age, conditional=conditional, date=date, spares=SparedPins.ENDLESS)

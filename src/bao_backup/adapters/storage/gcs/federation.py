@@ -19,7 +19,7 @@ from bao_backup.user_input import load_json, read_text
 
 
 def federated(account: ExternalAccount, asking: RequestContext, scope: str) -> Any:
-    """The credentials, with a new subject token. Raises StorageError if there is none."""
+    """Create google-auth credentials with a fresh subject token. Raises StorageError if there is none."""
     subject = account.subject
     token = (
         _of_amazon(account, subject, asking) if isinstance(subject, AmazonToken) else _read(subject, asking)
@@ -32,8 +32,9 @@ def federated(account: ExternalAccount, asking: RequestContext, scope: str) -> A
 
 
 def _read(source: CredentialSource, asking: RequestContext) -> str:
-    """The token of a file or a service. The library would read the file without a limit."""
-    doing, field = f"{asking.doing} with {source.in_words}", source.format.subject_token_field_name
+    """Read the subject token from a file or URL. google-auth would read the file without a size limit."""
+    doing = f"{asking.doing} with {source.in_words}"
+    field = source.format.subject_token_field_name
     transport = Transport(asking, doing, nearby=is_local(source.url))
     if source.file and source.format.type == "text":
         return read_token(source.file, asking)
@@ -46,11 +47,11 @@ def _read(source: CredentialSource, asking: RequestContext) -> str:
                 doing, "the token file is unreadable or contains no token", hint=hint
             ) from None
     asking.translator.hide(*source.headers.values())
-    answer = transport.send("GET", source.url, source.headers)
-    if answer.status != 200:  # the answer is not shown: it may contain a token
-        raise refused(None, NOT_GIVEN, answer._replace(body=b""), "", doing, asking.translator)
+    response = transport.send("GET", source.url, source.headers)
+    if response.status != 200:  # the body is omitted: it may contain a token
+        raise refused(None, NOT_GIVEN, response._replace(body=b""), "", doing, asking.translator)
     return transport.checked(
-        answer.text.strip() if source.format.type == "text" else _field(answer.text, field)
+        response.text.strip() if source.format.type == "text" else _field(response.text, field)
     )
 
 
@@ -62,7 +63,10 @@ def _field(text: str, name: str) -> object:
 
 
 def _of_amazon(account: ExternalAccount, subject: AmazonToken, asking: RequestContext) -> str:
-    """A signed request for our identity at AWS. google-auth's own source knows neither IRSA nor pods."""
+    """Return a signed AWS identity request as the subject token.
+
+    google-auth's own AWS source supports neither IRSA nor EKS Pod Identity.
+    """
     from bao_backup.adapters.storage.s3.identity import Keys  # noqa: PLC0415 - botocore is rarely needed
     from bao_backup.adapters.storage.s3.token_services import fetch, instance_region  # noqa: PLC0415
 
@@ -74,7 +78,8 @@ def _of_amazon(account: ExternalAccount, subject: AmazonToken, asking: RequestCo
         get_aws_security_credentials=lambda *_: aws.AwsSecurityCredentials(*keys),
         get_aws_region=lambda *_: region,
     )
-    audience, kind = account.info["audience"], account.info["subject_token_type"]
-    signer = aws.Credentials(audience, kind, aws_security_credentials_supplier=supplier)
+    audience = account.info["audience"]
+    token_type = account.info["subject_token_type"]
+    signer = aws.Credentials(audience, token_type, aws_security_credentials_supplier=supplier)
     signer._cred_verification_url = subject.url  # noqa: SLF001 - with a supplier, no argument sets it
     return str(signer.retrieve_subject_token(None))

@@ -13,7 +13,7 @@ from bao_backup.adapters.storage.gcs.client import GcsClient
 from bao_backup.core.catalog.backups import FOREVER
 from bao_backup.core.errors.storage import StorageError
 
-#: The metadata that marks a hold as that of a pin. Somebody else's hold is never lifted.
+#: The metadata key that marks a hold as set by `pin`. Other holds are never released.
 MARK = "bao_backup_hold"
 
 
@@ -23,18 +23,22 @@ class _Held(msgspec.Struct, rename="camel"):
 
 
 def exempt(client: GcsClient, key: str, until: datetime | None) -> bool:
-    """As `Store.exempt`. A hold has no end, so it would keep retention from a backup whose pin has ended."""
+    """Implement `Store.exempt` by setting or releasing a temporary hold.
+
+    Only indefinite pins are supported: a hold never expires, so it would block retention after the pin has
+    expired.
+    """
     if until not in (None, FOREVER):
         return False
     path = client.object_path(key)
     try:
-        found = msgspec.json.decode(client.get("inspect", path).body, type=_Held)
+        state = msgspec.json.decode(client.get("inspect", path).body, type=_Held)
     except msgspec.MsgspecError as error:
         raise StorageError(
             client.translator.named("inspect", key), "the response is not valid object metadata"
         ) from error
-    if until is not None and not found.temporary_hold:
+    if until is not None and not state.temporary_hold:
         client.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=True, metadata={MARK: "pin"})))
-    elif until is None and found.metadata.get(MARK):
+    elif until is None and state.metadata.get(MARK):
         client.patch("hold", path, msgspec.json.encode(_Held(temporary_hold=False, metadata={MARK: None})))
     return True

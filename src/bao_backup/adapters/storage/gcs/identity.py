@@ -28,16 +28,21 @@ if TYPE_CHECKING:
 #: The metadata service of Google's machines and pods. `GCE_METADATA_HOST` can replace it.
 METADATA_HOST = "metadata.google.internal"
 VARIABLE = "GOOGLE_APPLICATION_CREDENTIALS"
-#: The types of the files that gcloud writes for a person.
+#: The types of the files that gcloud writes for a user.
 _OF_PEOPLE = ("authorized_user", "external_account_authorized_user", "impersonated_service_account")
 #: The hint for every invalid credentials file.
 WHOLE_FILE = "use the complete, unmodified JSON file from Google, not just the private key"
 REMEDY = f"add credentials.json to the credentials, set {VARIABLE}, or give the pod a workload identity"
-#: The fields of an external account that google-auth gets. None names a program, and the URLs are checked.
 _URLS = ("token_url", "service_account_impersonation_url")
+#: The fields of an external account that google-auth gets. None names a program, and the URLs are validated.
 _FIELDS = (
-    *("audience", "subject_token_type", "client_id", "client_secret"),
-    *("service_account_impersonation", "workforce_pool_user_project", *_URLS),
+    "audience",
+    "subject_token_type",
+    "client_id",
+    "client_secret",
+    "service_account_impersonation",
+    "workforce_pool_user_project",
+    *_URLS,
 )
 
 
@@ -49,20 +54,20 @@ class ServiceAccount(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people, without the key."""
+        """The identity's name in messages, without the key."""
         return f"a key of the service account {self.email}"
 
 
 class ExternalAccount(NamedTuple):
     """An identity of another provider that Google trusts. Its token is fetched again each time."""
 
-    #: The `_FIELDS` of its file.
+    #: The `_EXTERNAL_ACCOUNT_FIELDS` of its credentials file.
     info: Mapping[str, Any]
     subject: Subject
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return "an external account"
 
 
@@ -73,19 +78,19 @@ class Machine(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return "the machine's service account"
 
 
 class GcloudLogin(NamedTuple):
-    """The login of a person by `gcloud auth application-default login`, if `user_login` allows it."""
+    """A user's `gcloud auth application-default login`, if `user_login` allows it."""
 
     #: The content of its file.
     info: Mapping[str, Any]
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return "the gcloud login (application default credentials)"
 
 
@@ -113,13 +118,14 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
     """Choose the identity. Sends no request, but reads the file of `GOOGLE_APPLICATION_CREDENTIALS`.
 
     Args:
-        credentials: as `core.storage.find_credentials` gives them.
+        credentials: from `core.storage.settings.find_credentials`.
         environment: Google's variables, and those of AWS for an external account at AWS.
         doing: the action, for errors.
 
     Raises ConfigurationError for invalid credentials, without repeating them.
     """
-    text, name = credentials.get("credentials.json", ""), "credentials.json"
+    text = credentials.get("credentials.json", "")
+    name = "credentials.json"
     file = environment.get(VARIABLE, "").strip()
     if not text and (login := _login(environment, file, doing)):
         return login
@@ -128,26 +134,27 @@ def choose_identity(credentials: Mapping[str, str], environment: Mapping[str, st
         text = read_text(file, f"{doing} with {name.removesuffix(',')}")
     if text:
         return _of_file(text, name, environment, doing)
-    name = "GCE_METADATA_HOST" if environment.get("GCE_METADATA_HOST") else "GCE_METADATA_ROOT"
-    host = environment.get(name, "").strip() or METADATA_HOST
-    split_endpoint(f"http://{host}", name)
+    host_variable = "GCE_METADATA_HOST" if environment.get("GCE_METADATA_HOST") else "GCE_METADATA_ROOT"
+    host = environment.get(host_variable, "").strip() or METADATA_HOST
+    split_endpoint(f"http://{host}", host_variable)
     return Machine(f"http://{host}")
 
 
 def _login(environment: Mapping[str, str], file: str, doing: str) -> GcloudLogin | None:
-    """The login of a person by gcloud, if there is one, and it may be used."""
+    """Return the user's gcloud login, if there is one and it may be used."""
     if not is_allowed(environment):
         return None
     folder = environment.get("CLOUDSDK_CONFIG")
-    usual = Path(folder) if folder else home_file(environment, ".config", "gcloud")
+    config_folder = Path(folder) if folder else home_file(environment, ".config", "gcloud")
     try:
-        info = load_json(read_text(file or usual / "application_default_credentials.json", doing))
-        kind, source = info.get("type"), info.get("source_credentials", {}).get("credential_source", {})
+        info = load_json(read_text(file or config_folder / "application_default_credentials.json", doing))
+        credential_type = info.get("type")
+        source = info.get("source_credentials", {}).get("credential_source", {})
     except (ConfigurationError, LimitError, ValueError, AttributeError):
         return None  # errors in an explicitly named file are reported when it is read
     if source:  # the account that impersonates another is an external one
         choose_subject(_source(source, doing), "the gcloud login", environment, doing)
-    return GcloudLogin(info) if kind in _OF_PEOPLE else None
+    return GcloudLogin(info) if credential_type in _OF_PEOPLE else None
 
 
 def _source(source: object, doing: str) -> CredentialSource:
@@ -163,16 +170,16 @@ def _of_file(
 ) -> ServiceAccount | ExternalAccount:
     try:
         info = _parsed(text)
-        given = msgspec.convert(info, type=_Credentials)
+        credentials = msgspec.convert(info, type=_Credentials)
     except (msgspec.MsgspecError, ValueError, RecursionError):
         # The cause could show a part of the credentials.
         raise ConfigurationError(doing, f"{name} is not a JSON credentials file", hint=WHOLE_FILE) from None
-    match given.type:
+    match credentials.type:
         case "service_account":
-            return _service_account(given, name, doing)
+            return _service_account(credentials, name, doing)
         case "external_account":
-            subject = choose_subject(given.credential_source, name, environment, doing)
-            _check_external(given, name, doing)
+            subject = choose_subject(credentials.credential_source, name, environment, doing)
+            _check_external(credentials, name, doing)
             return ExternalAccount({field: info[field] for field in _FIELDS if info.get(field)}, subject)
     raise ConfigurationError(
         doing,
@@ -182,9 +189,9 @@ def _of_file(
 
 
 def _parsed(text: str) -> Any:
-    """The JSON of the file. It may be encoded in base64 once more. Raises ValueError.
+    """Parse JSON that may be wrapped in base64. Raises ValueError.
 
-    `strict=False`: some editors and terminals break the lines inside its texts.
+    Newlines inside strings are accepted, because some editors and terminals insert them.
     """
     try:
         return json.loads(text, strict=False)
@@ -196,16 +203,17 @@ def _parsed(text: str) -> Any:
 def _service_account(given: _Credentials, name: str, doing: str) -> ServiceAccount:
     if not given.client_email:
         raise ConfigurationError(doing, f"{name} has no client_email", hint=WHOLE_FILE)
-    email, key_id = ("".join(text.split()) for text in (given.client_email, given.private_key_id))
+    email = "".join(given.client_email.split())
+    key_id = "".join(given.private_key_id.split())
     try:
-        # A PEM contains no backslash. Templates and shells sometimes escape line ends twice.
+        # A PEM contains no backslash. Templates and shells sometimes escape newlines twice.
         return ServiceAccount(email, _signer(given.private_key.replace("\\n", "\n"), key_id))
     except ValueError as error:
         raise ConfigurationError(doing, f"{name}: {error}", hint=WHOLE_FILE) from None
 
 
 def _signer(pem: str, key_id: str) -> Signer:
-    """Raises ValueError, which does not contain the key."""
+    """Create a signer from an RSA private key in PEM. Raises a ValueError that omits the key."""
     from cryptography.exceptions import UnsupportedAlgorithm  # noqa: PLC0415 - only for a key
     from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey  # noqa: PLC0415
     from cryptography.hazmat.primitives.serialization import load_pem_private_key  # noqa: PLC0415

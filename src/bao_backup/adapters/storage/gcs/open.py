@@ -1,7 +1,7 @@
-"""Google Cloud Storage: target and credentials -> an open bucket.
+"""Opens a Google Cloud Storage bucket from a target and its credentials.
 
-The library reads, lists and deletes. It is not used for uploads: its multipart uploads in the XML API stay
-when a program is killed, while resumable uploads in the JSON API expire.
+obstore reads, lists and deletes. It is not used for uploads: its multipart uploads in the XML API are left
+behind when a process is killed, whereas resumable uploads in the JSON API expire.
 """
 
 from __future__ import annotations
@@ -60,32 +60,33 @@ class GoogleBucket(CloudStore):
         self._check(key)
         source = ChunkSource(chunks, LARGEST)
         try:
-            made = self._uploads.put(key, source)
+            created = self._uploads.put(key, source)
         finally:
             close(chunks)
-        return self._sent(key, source.size, made)
+        return self._sent(key, source.size, created)
 
     def create(self, key: str, body: bytes) -> Stored:
-        """One request that the store refuses when there is such an object."""
+        """Write a small object with one conditional request, which fails if the object exists."""
         self._check(key)
         return write_once(
             self, key, body, lambda: self._sent(key, len(body), self._uploads.create(key, body))
         )
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """One request that the store refuses when the object is of another generation."""
-        key, old = self._check(stored.key), stored.version or ""
+        """Replace a small object with one conditional request, which fails if its generation has changed."""
+        key = self._check(stored.key)
+        generation = stored.version or ""
         return write_once(
-            self, key, body, lambda: self._sent(key, len(body), self._uploads.replace(key, body, old))
+            self, key, body, lambda: self._sent(key, len(body), self._uploads.replace(key, body, generation))
         )
 
     def _sent(self, key: str, size: int, made: CreatedObject) -> Stored:
-        """Add the ETag of the XML API, which `head` and `list` also return.
+        """Describe an uploaded object, fetching the XML API's ETag so that it matches `head` and `list`.
 
         Raises ObjectChangedError if another object has replaced it.
         """
-        seen = self.head(key)
-        if made.generation and seen.version not in (None, made.generation):
+        current = self.head(key)
+        if made.generation and current.version not in (None, made.generation):
             raise ObjectChangedError(
                 f"upload {self.location}/{key}", "the object was replaced after the upload"
             )
@@ -93,21 +94,20 @@ class GoogleBucket(CloudStore):
             key=key,
             size=size,
             modified=datetime.now(UTC),
-            etag=seen.etag if seen.version == made.generation else None,
+            etag=current.etag if current.version == made.generation else None,
             version=made.generation,
             locked_until=made.retention.retain_until_time if made.retention else None,
         )
 
 
 def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> CloudStore:
-    """Open a bucket; nothing is sent yet. `credentials` are from `core.storage.find_credentials`.
+    """Open a bucket without sending any request.
 
-    `again` reads them again.
-
-    Without any, the identity of the environment is used, as by Google's tools.
+    `credentials` come from `find_credentials`, and `reload` rereads them. Without credentials, the
+    environment's identity is used, as in Google's tools.
 
     Raises:
-        ConfigurationError: target or credentials cannot work.
+        ConfigurationError: the target or the credentials are invalid.
     """
     location = f"gs://{target.bucket}"
     if not target.bucket:
@@ -116,53 +116,57 @@ def open_gcs(target: Target, credentials: Mapping[str, str], again: Again | None
     split_endpoint(endpoint)
     refuse_variables(INTERFERING, os.environ, f"open {location}")
 
-    def choose(given: Mapping[str, str]) -> Identity:
-        return choose_identity(given, os.environ, f"open {location}")
+    def choose(current_credentials: Mapping[str, str]) -> Identity:
+        return choose_identity(current_credentials, os.environ, f"open {location}")
 
-    fresh = ReloadedCredentials(choose(credentials), choose, again, credentials)
-    authorities = checked_authorities(
+    current_identity = ReloadedCredentials(choose(credentials), choose, again, credentials)
+    ca_certificates = checked_authorities(
         credentials.get("caCert", ""), "read caCert from the storage credentials"
     )
     translator = Translator(location, STORE)
-    # The token service is another server than the store: its certificate is always verified.
-    asking = RequestContext(f"log in to {location}", partial(trusting, authorities), translator, target.proxy)
-    login = GoogleCredentialProvider(lambda: fetch(fresh(), asking), translator)
+    # The token service is not the store, so its certificate is always verified.
+    context = RequestContext(
+        f"log in to {location}", partial(trusting, ca_certificates), translator, target.proxy
+    )
+    login = GoogleCredentialProvider(lambda: fetch(current_identity(), context), translator)
     with translator.doing("open"):
         store = GCSStore(
             target.bucket,
             config={"base_url": endpoint, "skip_signature": False},
-            client_options=client_options(target, endpoint, authorities),
+            client_options=client_options(target, endpoint, ca_certificates),
             retry_config=retry_options(target),
             credential_provider=login,
         )
-    tls_context = cache(partial(trusting, authorities, unverified=target.insecure_skip_verify))
+    tls_context = cache(partial(trusting, ca_certificates, unverified=target.insecure_skip_verify))
     client = GcsClient(endpoint, login, translator, target, tls_context)
     uploads = GcsUploads(client)
 
-    # A translator remembers a failed login, and that of holds must not explain other errors.
-    apart = Translator(location, STORE)
-    for_holds = GoogleCredentialProvider(lambda: fetch(fresh(), asking, METADATA_SCOPE), apart)
+    # Holds get their own translator: it records a failed login, and would report that for unrelated errors.
+    hold_translator = Translator(location, STORE)
+    hold_login = GoogleCredentialProvider(
+        lambda: fetch(current_identity(), context, METADATA_SCOPE), hold_translator
+    )
 
     def describe() -> StoreFacts:
-        from bao_backup.adapters.storage.gcs.facts import ask_facts  # noqa: PLC0415 - rarely wanted
+        from bao_backup.adapters.storage.gcs.facts import ask_facts  # noqa: PLC0415 - rarely needed
 
         return ask_facts(client)
 
-    place = ObjectStoreHandle(
+    handle = ObjectStoreHandle(
         store,
         location,
         translator,
-        lambda _prefix, _dead_after: 0,
-        uploads.delete,
+        sweep=lambda _prefix, _abandoned_after: 0,
+        delete_exactly=uploads.delete,
         list_page=partial(_list_page, client),
         describe=describe,
-        exempt=partial(exempt, client._replace(login=for_holds, translator=apart)),
+        exempt=partial(exempt, client._replace(login=hold_login, translator=hold_translator)),
     )
-    return GoogleBucket(place, target, uploads)
+    return GoogleBucket(handle, target, uploads)
 
 
 def _list_page(client: GcsClient, folder: str, token: str) -> ListingPage:
-    """A page by Google's XML API. Raises ValueError or StorageError."""
+    """Fetch one page of a listing with the XML API. Raises ValueError or StorageError."""
     query = urlencode(page_query(folder, token), quote_via=quote)
     return read_page(read_xml(client.get("list", f"/{client.quoted_bucket}?{query}").body))
 

@@ -1,4 +1,4 @@
-"""Gets tokens for Google Cloud Storage by google-auth, for the one identity that `identity` has chosen.
+"""Fetches Google Cloud Storage tokens with google-auth, for the identity that `identity` has chosen.
 
 Each part of the library is imported where it is used: a service account's key needs only a small one.
 """
@@ -35,15 +35,15 @@ if TYPE_CHECKING:
     from obstore.store import GCSCredential
 
 T = TypeVar("T")
-#: The scope of the tokens: read, write and delete objects, without changing rights.
+#: The scope of the tokens: read, write and delete objects, without changing permissions.
 SCOPE = "https://www.googleapis.com/auth/devstorage.read_write"
 #: Google changes an object's metadata, such as a hold, only for a token with this scope.
 METADATA_SCOPE = "https://www.googleapis.com/auth/devstorage.full_control"
-#: Seconds before the metadata service is asked again, as in google-auth. On GKE it refuses a new pod at
-#: first, and every run is a new pod.
+#: Seconds before each retry of the metadata service, as in google-auth. On GKE it refuses a new pod's first
+#: connections, and every run is a new pod.
 MACHINE_PAUSES = (1.0, 2.0, 4.0, 8.0)
 
-#: The error codes of the token service, and of the service for accounts.
+#: The error code in a response of the token service or the Service Account Credentials API.
 _CODE = re.compile(r'"(?:error|status)":\s*"([A-Za-z_]{1,60})"')
 
 
@@ -60,16 +60,16 @@ class GoogleToken(NamedTuple):
 
 
 class GoogleCredentialProvider(CredentialCache[GoogleToken]):
-    """One identity's token. The library may call it for each request, from any thread."""
+    """Caches the token of one identity. obstore may call it for each request, from any thread."""
 
     def __call__(self) -> GCSCredential:
-        """The token in the form that the library expects. Raises StorageError if there is none."""
+        """Return the token in obstore's format. Raises StorageError if there is none."""
         current = self.current()
         return {"token": current.token, "expires_at": current.expires}
 
 
 def fetch(identity: Identity, asking: RequestContext, scope: str = SCOPE) -> GoogleToken:
-    """Get a token for this identity. Raises StorageError if there is none."""
+    """Fetch a token for this identity. Raises StorageError on failure."""
     match identity:
         case ServiceAccount():
             return _by_key(identity, scope)
@@ -85,29 +85,29 @@ def fetch(identity: Identity, asking: RequestContext, scope: str = SCOPE) -> Goo
 def ask_machine(
     machine: Machine, asking: RequestContext, login: Callable[[GoogleRequest], T], remedy: str
 ) -> T:
-    """Call `login` with the way to the metadata service. Raises StorageError."""
+    """Call `login` with a google-auth transport to the metadata service. Raises StorageError."""
     doing = f"{asking.doing} with the machine's identity from {machine.url}"
     transport = Transport(asking, doing, nearby=True, pauses=MACHINE_PAUSES)
 
-    def refusal(answer: HttpAnswer) -> StorageError:
-        if answer.status in (400, 403, 404):
-            return none_found(doing, f"access was refused ({answer.status})", remedy)
-        return _refused(transport, answer)
+    def to_error(response: HttpAnswer) -> StorageError:
+        if response.status in (400, 403, 404):
+            return none_found(doing, f"access was refused ({response.status})", remedy)
+        return _refused(transport, response)
 
-    return of_machine(
-        transport, partial(login, GoogleRequest(transport, machine.url)), refusal, "token", remedy
-    )
+    request = GoogleRequest(transport, machine.url)
+    return of_machine(transport, partial(login, request), to_error, "token", remedy)
 
 
 def refreshed(credentials: Any, request: GoogleRequest) -> GoogleToken:
-    """A new token of google-auth's credentials."""
+    """Refresh google-auth credentials, and return their new token."""
     credentials.refresh(request)
     expiry = credentials.expiry  # in UTC, without a zone
-    return GoogleToken(request.transport.checked(credentials.token), expiry and expiry.replace(tzinfo=UTC))
+    token = request.transport.checked(credentials.token)
+    return GoogleToken(token, expiry.replace(tzinfo=UTC) if expiry else None)
 
 
 def _by_key(identity: ServiceAccount, scope: str) -> GoogleToken:
-    """Sign the token with the account's own key. Google's services accept it without a request."""
+    """Create a self-signed JWT with the account's key. Google accepts it without a token exchange."""
     from google.auth import jwt  # noqa: PLC0415
 
     email = identity.email
@@ -137,28 +137,30 @@ def _by_exchange(identity: ExternalAccount, asking: RequestContext, scope: str) 
 
 
 def _by_gcloud(identity: GcloudLogin, asking: RequestContext, scope: str) -> GoogleToken:
-    """A token of the person who logged in with gcloud."""
+    """Fetch a token for the user who is logged in with gcloud."""
     from google.auth import external_account_authorized_user, impersonated_credentials  # noqa: PLC0415
     from google.oauth2 import credentials  # noqa: PLC0415
 
-    readers: dict[str, Callable[..., Any]] = {
+    loaders: dict[str, Callable[..., Any]] = {
         "authorized_user": credentials.Credentials.from_authorized_user_info,
         "external_account_authorized_user": external_account_authorized_user.Credentials.from_info,
         "impersonated_service_account": partial(
             impersonated_credentials.Credentials.from_impersonated_service_account_info, scopes=[scope]
         ),
     }
-    read = readers[identity.info["type"]]
+    load_credentials = loaders[identity.info["type"]]
     transport = Transport(asking, f"{asking.doing} with {identity.in_words}")
 
-    def refusal(answer: HttpAnswer) -> StorageError:
-        # The answer is not shown: the secrets of this login are not known to the translator.
-        if answer.status == 429 or answer.status >= 500:
-            return _refused(transport, answer._replace(body=b""))
+    def to_error(response: HttpAnswer) -> StorageError:
+        # The body is omitted: the translator does not know this login's secrets, so it cannot redact them.
+        if response.status == 429 or response.status >= 500:
+            return _refused(transport, response._replace(body=b""))
         hint = "log in again: gcloud auth application-default login"
-        return StorageLoginError(transport.doing, f"Google rejected the login ({answer.status})", hint=hint)
+        return StorageLoginError(transport.doing, f"Google rejected the login ({response.status})", hint=hint)
 
-    return transport.run(lambda: refreshed(read(identity.info), GoogleRequest(transport)), refusal, "token")
+    return transport.run(
+        lambda: refreshed(load_credentials(identity.info), GoogleRequest(transport)), to_error, "token"
+    )
 
 
 def _refused(transport: Transport, answer: HttpAnswer) -> StorageError:

@@ -1,12 +1,8 @@
-"""Uploads to Google Cloud Storage by its JSON API: resumable for backups, in one request for small objects.
+"""Uploads to Google Cloud Storage with the JSON API: resumable for backups, one request for small objects.
 
 A resumable upload becomes an object only after its last part. After a broken connection, the service reports
-how many bytes it has. Source: Cloud Storage documentation, "Resumable uploads" and "Perform resumable
-uploads".
-
-Splits and formats the bytes of objects for uploads to Google Cloud Storage.
-
-Source: Cloud Storage documentation, "Perform resumable uploads" and "Upload objects".
+how many bytes it has received. Source: Cloud Storage documentation, "Resumable uploads", "Perform resumable
+uploads" and "Upload objects".
 """
 
 from __future__ import annotations
@@ -34,7 +30,7 @@ from bao_backup.core.storage.settings import LockMode
 from bao_backup.core.values import prepare_for_threads
 from bao_backup.net.client import Client
 
-#: The largest object.
+#: Google's size limit for one object.
 LARGEST = 5 * 1024**4
 
 #: Google's names for the modes.
@@ -58,7 +54,7 @@ class ObjectRetention(msgspec.Struct, rename="camel"):
 
 
 class CreatedObject(msgspec.Struct, rename="camel"):
-    """A new object, with the fields of the service's answer that are needed here."""
+    """The relevant fields of the response to a completed upload."""
 
     generation: str = ""
     size: str = ""
@@ -73,7 +69,7 @@ prepare_for_threads(CreatedObject)
 class _Session(NamedTuple):
     key: str
     path: str
-    #: It keeps one connection for all parts.
+    #: Reused for all parts.
     link: Client
 
 
@@ -86,26 +82,30 @@ class GcsUploads:
         self._target = client.target
 
     def put(self, key: str, chunks: Iterator[bytes]) -> CreatedObject:
-        """Upload in parts, with one of them in memory. After an error, nothing becomes visible."""
-        about, digest, made = self._about(datetime.now(UTC)), hashlib.md5(usedforsecurity=False), None
-        with closing(self._client.persistent_connection()) as link:
-            session = call_with_retries(lambda: self._begin(key, about, link), self._target)
+        """Stream chunks as a resumable upload, with one part in memory. A failure leaves no object."""
+        metadata = self._about(datetime.now(UTC))
+        digest = hashlib.md5(usedforsecurity=False)
+        part_size = max(self._target.part_size // QUANTUM, 1) * QUANTUM
+        created = None
+        with closing(self._client.persistent_connection()) as connection:
+            session = call_with_retries(lambda: self._begin(key, metadata, connection), self._target)
             try:
-                for part in parts(chunks, max(self._target.part_size // QUANTUM, 1) * QUANTUM):
+                for part in parts(chunks, part_size):
                     digest.update(part.body)
-                    made = self._send(session, part)
+                    created = self._send(session, part)
                     del part  # free its memory before the next part is collected
             except BaseException:
-                # Google removes the upload after a week. Report the first error.
+                # Cancel the upload, and report the original error. If this fails, Google removes the upload
+                # after a week.
                 with suppress(StorageError):
-                    self._client.send(self._doing(key), "DELETE", session.path, connection=link)
+                    self._client.send(self._doing(key), "DELETE", session.path, connection=connection)
                 raise
-        if made is None:
+        if created is None:
             raise StorageUnavailableError(
                 self._doing(key), "the store did not confirm that the upload is complete"
             )
-        self._check(made, key, digest.digest())
-        return made
+        self._check(created, key, digest.digest())
+        return created
 
     def create(self, key: str, body: bytes) -> CreatedObject:
         """Upload in one request. Raises ObjectExistsError if the object exists."""
@@ -122,49 +122,52 @@ class GcsUploads:
         path = self._client.object_path(key) + condition
 
         def attempt() -> None:
-            answer = self._client.send(self._doing(key), "DELETE", path)
-            if answer.status >= 300:
-                raise self._translator.answered(answer.status, answer.text, "delete", key, answer.headers)
+            response = self._client.send(self._doing(key), "DELETE", path)
+            if response.status >= 300:
+                raise self._translator.answered(
+                    response.status, response.text, "delete", key, response.headers
+                )
 
         call_with_retries(attempt, self._target)
 
     def _upload(self, key: str, body: bytes, generation: str) -> CreatedObject:
+        """Upload in one request if the object has this generation. "0" means that it must not exist."""
         path = self._upload_path(
             f"uploadType=multipart&ifGenerationMatch={generation}&name={quote(key, safe='')}"
         )
         digest = hashlib.md5(body, usedforsecurity=False).digest()
-        about = {**self._about(datetime.now(UTC)), "md5Hash": _base64(digest)}
+        metadata = {**self._about(datetime.now(UTC)), "md5Hash": _base64(digest)}
         boundary = secrets.token_hex(16)
         headers = {"Content-Type": f"multipart/related; boundary={boundary}"}
-        sent = multipart(boundary, msgspec.json.encode(about), body)
+        request_body = multipart(boundary, msgspec.json.encode(metadata), body)
 
         def attempt() -> CreatedObject:
-            answer = self._client.send(self._doing(key), "POST", path, sent, headers)
-            if answer.status == 412:
+            response = self._client.send(self._doing(key), "POST", path, request_body, headers)
+            if response.status == 412:
                 creating = generation == "0"
                 raise self._translator.answered(
-                    answer.status, answer.text, "upload", key, answer.headers, creating=creating
+                    response.status, response.text, "upload", key, response.headers, creating=creating
                 )
-            return self._made(answer, key)
+            return self._made(response, key)
 
-        made = call_with_retries(attempt, self._target)
-        self._check(made, key, digest)
-        return made
+        created = call_with_retries(attempt, self._target)
+        self._check(created, key, digest)
+        return created
 
     def _about(self, moment: datetime) -> dict[str, object]:
-        """The metadata of a new object: Cloud Storage documentation, "Objects: insert"."""
+        """Build a new object's metadata. Source: Cloud Storage documentation, "Objects: insert"."""
         target = self._target
-        about: dict[str, object] = {}
+        metadata: dict[str, object] = {}
         if target.storage_class:
-            about["storageClass"] = target.storage_class
+            metadata["storageClass"] = target.storage_class
         if target.metadata:
-            about["metadata"] = target.metadata
+            metadata["metadata"] = target.metadata
         if target.object_lock:
-            about["retention"] = {
+            metadata["retention"] = {
                 "mode": LOCK_MODES[target.object_lock.mode],
                 "retainUntilTime": f"{target.locked_until(moment):%Y-%m-%dT%H:%M:%SZ}",
             }
-        return about
+        return metadata
 
     def _check(self, made: CreatedObject, key: str, digest: bytes) -> None:
         """Check the checksum and the lock of a new object. If one is wrong, delete the object.
@@ -189,33 +192,42 @@ class GcsUploads:
             "Content-Type": "application/json",
             "X-Upload-Content-Type": "application/octet-stream",
         }
-        answer = self._client.send(self._doing(key), "POST", path, msgspec.json.encode(about), headers, link)
-        location = answer.headers.get("location", "")
-        if answer.status not in (200, 201):
-            raise self._translator.answered(answer.status, answer.text, "upload", key, answer.headers)
+        response = self._client.send(
+            self._doing(key), "POST", path, msgspec.json.encode(about), headers, link
+        )
+        location = response.headers.get("location", "")
+        if response.status not in (200, 201):
+            raise self._translator.answered(response.status, response.text, "upload", key, response.headers)
         if not location:
             raise StorageError(self._doing(key), "the store returned no upload URL")
         # The URL itself grants write access, so it is a secret. Its host is replaced by the configured one.
-        address = urlsplit(location)
-        self._translator.hide(address.query, *parse_qs(address.query).get("upload_id", []))
-        return _Session(key, f"{address.path}?{address.query}", link)
+        session_url = urlsplit(location)
+        self._translator.hide(session_url.query, *parse_qs(session_url.query).get("upload_id", []))
+        return _Session(key, f"{session_url.path}?{session_url.query}", link)
 
     def _send(self, session: _Session, part: UploadPart) -> CreatedObject | None:
         """Send a part until the service has received all of it. Returns the object after the last part."""
-        at, confirmed = part.offset, True
+        offset = part.offset
+        is_offset_confirmed = True
 
         def attempt() -> CreatedObject | None:
-            nonlocal at, confirmed
+            nonlocal offset, is_offset_confirmed
             while True:
-                asked, confirmed = confirmed, False  # unknown until the service answers
-                answer = self._piece(session, part, at) if asked else self._send_range(session, "*/*")
-                if answer.status in (200, 201):
-                    return self._made(answer, session.key, part.end if part.last else None)
-                before, at = at, self._reached(answer, session, part)
-                confirmed = True
-                if at == part.end and not part.last:
+                sends_data = is_offset_confirmed
+                is_offset_confirmed = False  # until the service responds
+                if sends_data:
+                    response = self._piece(session, part, offset)
+                else:
+                    # The last request failed. Query how many bytes the service has received.
+                    response = self._send_range(session, "*/*")
+                if response.status in (200, 201):
+                    return self._made(response, session.key, part.end if part.last else None)
+                previous_offset = offset
+                offset = self._reached(response, session, part)
+                is_offset_confirmed = True
+                if offset == part.end and not part.last:
                     return None
-                if asked and at == before:
+                if sends_data and offset == previous_offset:
                     raise StorageUnavailableError(
                         self._doing(session.key), "the store stopped accepting data"
                     )
@@ -223,17 +235,18 @@ class GcsUploads:
         return call_with_retries(attempt, self._target)
 
     def _piece(self, session: _Session, part: UploadPart, at: int) -> HttpAnswer:
+        """Send the rest of a part, starting at `offset` within the object."""
         total = str(part.end) if part.last else "*"
-        extent = f"{at}-{part.end - 1}" if at < part.end else "*"
+        byte_range = f"{at}-{part.end - 1}" if at < part.end else "*"
         body = part.body[at - part.offset :] if at > part.offset else part.body
-        return self._send_range(session, f"{extent}/{total}", body)
+        return self._send_range(session, f"{byte_range}/{total}", body)
 
     def _send_range(self, session: _Session, extent: str, body: bytes = b"") -> HttpAnswer:
         headers = {"Content-Type": "application/octet-stream", "Content-Range": f"bytes {extent}"}
         return self._client.send(self._doing(session.key), "PUT", session.path, body, headers, session.link)
 
     def _reached(self, answer: HttpAnswer, session: _Session, part: UploadPart) -> int:
-        """The offset at which the upload continues. Raises StorageError if it cannot continue."""
+        """Return the offset at which to resume the upload. Raises StorageError if it cannot be resumed."""
         doing = self._doing(session.key)
         if answer.status in (404, 410):
             error = StorageUnavailableError(doing, f"the store discarded the upload ({answer.status})")
@@ -242,27 +255,28 @@ class GcsUploads:
         if answer.status != 308:
             raise self._translator.answered(answer.status, answer.text, "upload", session.key, answer.headers)
         match = _RANGE.fullmatch(answer.headers.get("range", ""))
-        reached = int(match.group(1)) + 1 if match else 0
-        if not part.offset <= reached <= part.end:
-            raise StorageError(doing, f"the store reports {reached} bytes received, expected {part.end}")
-        return reached
+        received = int(match.group(1)) + 1 if match else 0
+        if not part.offset <= received <= part.end:
+            raise StorageError(doing, f"the store reports {received} bytes received, expected {part.end}")
+        return received
 
     def _made(self, answer: HttpAnswer, key: str, size: int | None = None) -> CreatedObject:
+        """Parse the response to a completed upload, checking the size if given. Raises StorageError."""
         if answer.status not in (200, 201):
             raise self._translator.answered(answer.status, answer.text, "upload", key, answer.headers)
         try:
-            made = msgspec.json.decode(answer.body, type=CreatedObject)
+            created = msgspec.json.decode(answer.body, type=CreatedObject)
         except msgspec.MsgspecError as error:
             raise StorageError(self._doing(key), "the response is not valid object metadata") from error
-        if size is not None and made.size != str(size):
-            why = f"the object has {made.size[:20] or 'no'} bytes, but {size} were sent"
+        if size is not None and created.size != str(size):
+            why = f"the object has {created.size[:20] or 'no'} bytes, but {size} were sent"
             raise StorageError(self._doing(key), why)
-        return made
+        return created
 
     def _upload_path(self, query: str) -> str:
-        key = self._target.kms_key
-        encrypted = f"&kmsKeyName={quote(key, safe='')}" if key else ""
-        return f"/upload/storage/v1/b/{self._client.quoted_bucket}/o?{query}{encrypted}"
+        kms_key = self._target.kms_key
+        kms_parameter = f"&kmsKeyName={quote(kms_key, safe='')}" if kms_key else ""
+        return f"/upload/storage/v1/b/{self._client.quoted_bucket}/o?{query}{kms_parameter}"
 
     def _doing(self, key: str) -> str:
         return self._translator.named("upload", key)
@@ -287,24 +301,25 @@ class UploadPart(NamedTuple):
 
 def parts(chunks: Iterator[bytes], size: int) -> Iterator[UploadPart]:
     """Split chunks into parts of `size` bytes. The last part has the rest, and may be empty."""
-    waiting: list[bytes] = []
-    offset = length = 0
+    pending: list[bytes] = []
+    offset = pending_size = 0
     for chunk in chunks:
         rest = chunk
         # A part is only complete if more data follows: otherwise it is the last one.
-        while length + len(rest) > size:
-            room = size - length
-            waiting.append(rest[:room])
+        while pending_size + len(rest) > size:
+            room = size - pending_size
+            pending.append(rest[:room])
             rest = rest[room:]
-            yield UploadPart(_joined(waiting), offset, last=False)
-            offset, length = offset + size, 0
-        waiting.append(rest)
-        length += len(rest)
-    yield UploadPart(_joined(waiting), offset, last=True)
+            yield UploadPart(_joined(pending), offset, last=False)
+            offset += size
+            pending_size = 0
+        pending.append(rest)
+        pending_size += len(rest)
+    yield UploadPart(_joined(pending), offset, last=True)
 
 
 def _joined(waiting: list[bytes]) -> bytes:
-    """Join the pieces, and release them while copying, since a part is large."""
+    """Join the chunks and clear the list, so that a large part does not stay in memory twice."""
     body = b"".join(waiting)
     waiting.clear()
     return body

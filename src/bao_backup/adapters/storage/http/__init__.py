@@ -1,4 +1,5 @@
-"""HTTP requests of our own, beside the storage library: options, errors and retries.
+"""Connection options and retries for stores, and the HTTP requests that are sent without obstore.
 
-They go to identity services, and to stores for what the library cannot do. Start with `request`.
+Those go to identity services, and to stores for operations that obstore does not support. Nothing here is
+specific to one provider. Start with `request`.
 """

@@ -1,6 +1,6 @@
-"""The options for connections to stores: URL, trusted CAs, timeouts and retries.
+"""Validates a store's connection settings, converts them into obstore's options, and retries requests.
 
-Retries requests to a store after temporary failures: our own, and those that the library gives up.
+`call_with_retries` covers our own requests, and the transient failures that obstore does not retry.
 """
 
 from __future__ import annotations
@@ -27,27 +27,27 @@ ENDPOINT = "spec.backup.target.endpoint"
 #: A port on which nothing listens. It replaces the metadata service, so that the library never uses the
 #: machine's identity by itself.
 DEAD_URL = "http://127.0.0.1:9"
-#: Another such port. Redirects to other hosts end there.
+#: Another closed port, used as the proxy that blocks redirects to other hosts.
 NOWHERE = "http://127.0.0.1:1"
 #: Seconds for which a signed request can be sent again. Stores accept it for 15 minutes.
 SIGNATURE_LIFE = 600
 
 T = TypeVar("T")
-#: The longest pause between attempts, in seconds. The library has the same.
+#: The maximum delay between attempts, in seconds. obstore uses the same.
 LONGEST = 15.0
 
 
 def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
-    """Split an endpoint into its parts. The library would panic for an invalid URL.
+    """Validate an endpoint URL and split it into its parts. obstore would panic on an invalid one.
 
-    Raises: ConfigurationError: it is not an http or https URL, or has more than host, port and path.
+    Raises ConfigurationError unless it is an http or https URL with only a host, port and path.
     """
     try:
         parts = urlsplit(endpoint)
-        usable = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
+        is_usable = parts.scheme in ("http", "https") and parts.hostname and parts.port != 0
     except ValueError:
-        usable = False
-    if not usable or parts.username or parts.password or parts.query or parts.fragment:
+        is_usable = False
+    if not is_usable or parts.username or parts.password or parts.query or parts.fragment:
         # The value is not shown: it may contain a password.
         raise ConfigurationError(
             f"read {name}",
@@ -58,7 +58,7 @@ def split_endpoint(endpoint: str, name: str = ENDPOINT) -> SplitResult:
 
 
 def refuse_variables(names: tuple[str, ...], environment: Mapping[str, str], doing: str) -> None:
-    """Refuse environment variables that would change the library's behaviour.
+    """Reject environment variables that would change obstore's behaviour.
 
     Raises ConfigurationError if one of them is set.
     """
@@ -72,7 +72,7 @@ def refuse_variables(names: tuple[str, ...], environment: Mapping[str, str], doi
 
 
 def client_options(target: Target, endpoint: str, authorities: str) -> ClientConfig:
-    """The client options of the library for this endpoint. `authorities` are CAs in PEM, or empty.
+    """Build obstore's client options for an endpoint. `ca_certificates` is PEM text, or empty.
 
     Raises ConfigurationError for plain HTTP that the target does not allow.
     """
@@ -83,46 +83,47 @@ def client_options(target: Target, endpoint: str, authorities: str) -> ClientCon
             "URL"
         )
         raise ConfigurationError(f"use the store at {endpoint}", why, hint=hint)
-    client: ClientConfig = {
+    options: ClientConfig = {
         "allow_http": urlsplit(endpoint).scheme == "http",
         "allow_invalid_certificates": target.insecure_skip_verify,
         "connect_timeout": timedelta(seconds=target.connect_timeout_seconds),
         "timeout": timedelta(seconds=target.request_timeout_seconds),
     }
     if authorities:
-        client["root_certificate"] = authorities
+        options["root_certificate"] = authorities
     if proxy := proxy_for(endpoint, target.proxy):
         if proxy.socks:
-            why, hint = (
-                "SOCKS proxies are not supported for stores",
-                "use an HTTP proxy, or add the store to NO_PROXY",
-            )
+            why = "SOCKS proxies are not supported for stores"
+            hint = "use an HTTP proxy, or add the store to NO_PROXY"
             raise ConfigurationError(f"use the proxy {proxy} from {proxy.source}", why, hint=hint)
-        client["proxy_url"] = proxy.url
+        options["proxy_url"] = proxy.url
     elif host := _host_without_proxy(endpoint):
-        client["proxy_url"], client["proxy_excludes"] = NOWHERE, host
-    return client
+        options["proxy_url"] = NOWHERE
+        options["proxy_excludes"] = host
+    return options
 
 
 def _host_without_proxy(endpoint: str) -> str:
-    """The endpoint's host. Empty if the library cannot exclude it from a proxy.
+    """Return the endpoint's host, or "" if obstore cannot exclude it from a proxy.
 
-    The library always follows redirects: it would send session tokens, and signed URLs in the header
-    `referer`, to any host that an answer names. So all hosts except the store's (and its subdomains, for
-    buckets) get a proxy that does not exist.
+    obstore always follows redirects, so it would send session tokens, and signed URLs in the `referer`
+    header, to any host that a response names. All hosts except the store's (and its subdomains, for buckets)
+    therefore get a proxy that does not exist.
     """
     host = urlsplit(endpoint).hostname or ""
     return "" if host.endswith(".") else host
 
 
 def retry_options(target: Target) -> RetryConfig:
-    """How often and how long the library retries a request.
+    """Build obstore's retry options from the target.
 
-    Its time counts from the first attempt, so one timeout is added. It retries with the first signature:
-    later retries are left to `call_with_retries`.
+    obstore counts its retry timeout from the first attempt, so one request timeout is added. It reuses the
+    first signature, so retries beyond that signature's lifetime are left to `call_with_retries`.
     """
-    wanted = target.retry_timeout_seconds
-    seconds = max(wanted, min(target.request_timeout_seconds + wanted, SIGNATURE_LIFE))
+    configured_timeout = target.retry_timeout_seconds
+    seconds = max(
+        configured_timeout, min(target.request_timeout_seconds + configured_timeout, SIGNATURE_LIFE)
+    )
     return {
         "max_retries": target.max_retries,
         "retry_timeout": timedelta(seconds=seconds),
@@ -135,7 +136,7 @@ def retry_options(target: Target) -> RetryConfig:
 
 
 def checked_authorities(authorities: str, doing: str) -> str:
-    """Return the CAs if they are valid. The library would ignore invalid ones, or fail later.
+    """Validate and return CA certificates. obstore would ignore invalid ones, or fail later.
 
     Raises ConfigurationError if they are not PEM certificates.
     """
@@ -153,22 +154,24 @@ def call_with_retries(
     wait: Callable[[float], None] = time.sleep,
     now: Callable[[], float] = time.monotonic,
 ) -> T:
-    """Call `act`, and retry it after transient errors, as often and as long as the target allows.
+    """Call `operation`, retrying transient errors within the target's retry count and retry timeout.
 
-    The time counts from the first failure, so that a request that timed out is retried, too. Retries that
-    `act` made by itself count, and the last error has the number of all. The pauses are doubled, with a
-    random reduction of up to one half, so that many clients do not retry together.
+    The timeout counts from the first failure, so a request that timed out is retried too. Retries within
+    `operation` count towards the limit, and the final error carries the total. The backoff is exponential,
+    with up to 50% jitter so that clients do not retry in step.
     """
-    first_failure, retries = now() + target.request_timeout_seconds, 0
+    first_failure = now() + target.request_timeout_seconds  # an upper bound, until the first failure
+    retries = 0
     while True:
         try:
             return act()
         except StorageError as error:
             first_failure = min(first_failure, now())
             retries += error.retries
-            late = now() >= first_failure + target.retry_timeout_seconds
-            if not error.transient or retries >= target.max_retries or late:
+            timed_out = now() >= first_failure + target.retry_timeout_seconds
+            if not error.transient or retries >= target.max_retries or timed_out:
                 error.retries = retries
                 raise
-        wait(min(LONGEST, target.first_retry_pause * 2**retries) * random.uniform(0.5, 1.0))  # noqa: S311
+        backoff = min(LONGEST, target.first_retry_pause * 2**retries)
+        wait(backoff * random.uniform(0.5, 1.0))  # noqa: S311
         retries += 1

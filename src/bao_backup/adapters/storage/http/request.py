@@ -1,7 +1,4 @@
-"""Sends one HTTP request without the storage library. Returns the answer for every status.
-
-Reads XML answers without their namespaces, because these differ between stores.
-"""
+"""Sends HTTP requests without obstore, and parses XML responses."""
 
 from __future__ import annotations
 
@@ -21,12 +18,12 @@ from bao_backup.net.client import Client, HttpAnswer, NoAnswerError
 
 __all__ = ["PROXY_HINT", "HttpAnswer", "ask", "client_for"]
 
-#: What to do when no answer comes through a proxy.
+#: The hint for a request that got no response through a proxy.
 PROXY_HINT = "check the proxy, or add the store to NO_PROXY to connect directly"
 
 
 def client_for(target: Target, trust: Callable[[], ssl.SSLContext], keep: float = 0) -> Client:
-    """A client with the proxy and the timeout of a target. `keep` is that of `Client`."""
+    """Create an HTTP client with the target's proxy and connect timeout."""
     return Client(trust, proxy=target.proxy, connect_timeout=target.connect_timeout_seconds, keep=keep)
 
 
@@ -39,26 +36,26 @@ def ask(
     body: bytes | None,
     timeout: float,
 ) -> HttpAnswer:
-    """As `Client.request`. `doing` is the action, for errors.
+    """Send a request, and return the response whatever its status. `doing` names the action in errors.
 
     Raises StorageUntrustedError, StorageUnreachableError or StorageUnavailableError.
     """
     try:
         return client.request(method, url, headers, body, timeout=timeout)
     except NoAnswerError as error:
-        kind: type[StorageError] = StorageUnreachableError
+        error_type: type[StorageError] = StorageUnreachableError
         if isinstance(error.cause, ssl.SSLCertVerificationError):
-            kind = StorageUntrustedError
+            error_type = StorageUntrustedError
         elif isinstance(error.cause, TimeoutError | HTTPException):
-            kind = StorageUnavailableError
+            error_type = StorageUnavailableError
         hint = PROXY_HINT if error.proxy else None
-        raise kind(doing, str(error), hint=hint, details=str(error.cause)) from error.cause
+        raise error_type(doing, str(error), hint=hint, details=str(error.cause)) from error.cause
 
 
 def read_xml(body: bytes) -> ET.Element:
-    """Parse an answer and drop its namespaces. An empty answer gives an empty element.
+    """Parse an XML response and strip its namespaces, which differ between stores.
 
-    Raises ValueError if it is not XML, or a web page.
+    An empty body gives an empty element. Raises ValueError for invalid XML or an HTML page.
     """
     if not body.strip():
         return ET.Element("Nothing")

@@ -1,4 +1,4 @@
-"""Any object store that the obstore library supports, behind the port `Store`.
+"""Implements the `Store` port on top of the obstore library, for all cloud providers.
 
 Never creates a bucket, and contains no code for one provider: the packages of the providers open the buckets.
 Start with `store`.

@@ -11,10 +11,10 @@ from bao_backup.core.errors.storage import StorageError
 
 
 class ChunkSource:
-    """Passes on the chunks of an iterator, and keeps the exception that it raised."""
+    """Wraps an upload's chunk iterator: counts its bytes, and records any exception that it raises."""
 
     def __init__(self, chunks: Iterator[bytes], most: int, *, summed: bool = False, held: int = 0) -> None:
-        """`most`: the largest size of one object, in bytes. `summed`: compute `crc`. `held`: see `rewind`."""
+        """`max_size` limits the object, in bytes. Up to `rewind_limit` bytes are buffered for `rewind`."""
         self._held = held
         self._passed: list[bytes] = []
         self._chunks = chunks
@@ -28,7 +28,7 @@ class ChunkSource:
         self.raised: BaseException | None = None
 
     def exceeds(self, size: int) -> bool:
-        """Whether there are more than `size` bytes. Reads that far ahead, and raises the source's errors."""
+        """Return whether there are more than `size` bytes, by reading ahead. Raises the source's errors."""
         for chunk in self._chunks:
             self._ahead.append(chunk)
             size -= len(chunk)
@@ -37,11 +37,13 @@ class ChunkSource:
         return False
 
     def rewind(self) -> bool:
-        """Begin again. Returns False, and changes nothing, after more than `held` bytes."""
+        """Restart at the first chunk. After more than `rewind_limit` bytes, do nothing and return False."""
         if self.size > self._held:
             return False
         self._ahead.extendleft(reversed(self._passed))
-        self._passed, self.size, self.crc = [], 0, 0
+        self._passed = []
+        self.size = 0
+        self.crc = 0
         self.begun = self.ended = False
         return True
 
@@ -75,7 +77,7 @@ class ChunkSource:
 
 
 def close(chunks: Iterator[bytes]) -> None:
-    """Close an iterator before its end, if it supports that."""
-    ending = getattr(chunks, "close", None)
-    if ending is not None:
-        ending()
+    """Close an iterator if it has a `close` method."""
+    close_method = getattr(chunks, "close", None)
+    if close_method is not None:
+        close_method()

@@ -1,12 +1,10 @@
-"""Conditional writes of small objects: only if the key is free, or only in place of a known object.
+"""Conditional writes of small objects: create if absent, and replace if unchanged.
 
-Some stores do not support conditions. Then the object is checked first and written afterwards, so another
-program may write in between. Source: Amazon S3 User Guide, "Add preconditions to S3 operations with
-conditional requests".
+If a store does not support preconditions, the object is checked first and then written, so another process
+may write in between. If the response to a write is lost, the store rejects the retry, because the object
+exists or the upload is complete. `find_written_object` recognizes such a write as successful.
 
-Finds out whether a write has arrived although it seemed to fail.
-
-If the answer to a write is lost, the store refuses its retry: the object exists, or the upload has ended.
+Source: Amazon S3 User Guide, "Add preconditions to S3 operations with conditional requests".
 """
 
 from __future__ import annotations
@@ -47,7 +45,7 @@ class ObjectOptions(NamedTuple):
 
 
 class SmallObjects:
-    """Writes small objects into one bucket; any thread may."""
+    """Writes small objects into one bucket. Thread-safe."""
 
     def __init__(
         self, client: ObjectStore, translator: Translator, options: ObjectOptions, target: Target
@@ -56,11 +54,11 @@ class SmallObjects:
         self.client = client
         self._translator = translator
         self._options = options
-        #: False once the store has refused a condition.
+        #: False once the store has rejected preconditions as unsupported.
         self.conditional = True
 
     def ask(self, verb: str, key: str, request: Callable[[], T]) -> T:
-        """Call the library, and retry the failures that it does not retry. Raises StorageError."""
+        """Run an obstore request, retrying the failures that obstore does not. Raises StorageError."""
 
         def attempt() -> T:
             with self._translator.doing(verb, key):
@@ -69,7 +67,7 @@ class SmallObjects:
         return call_with_retries(attempt, self._target)
 
     def head(self, key: str) -> ObjectMeta:
-        """Describe an object. Raises ObjectNotFoundError, or another StorageError."""
+        """Fetch an object's metadata. Raises ObjectNotFoundError, or another StorageError."""
         return self.ask("inspect", key, lambda: obstore.head(self.client, key))
 
     def create(self, key: str, body: bytes) -> PutResult:
@@ -91,13 +89,13 @@ class SmallObjects:
     def replace(self, stored: Stored, body: bytes) -> PutResult:
         """Replace the object `stored`. Raises ObjectChangedError, or another StorageError."""
         key = stored.key
-        seen: UpdateVersion = {}
+        expected_version: UpdateVersion = {}
         if stored.etag is not None:
-            seen["e_tag"] = stored.etag
+            expected_version["e_tag"] = stored.etag
         if stored.version is not None:
-            seen["version"] = stored.version
+            expected_version["version"] = stored.version
         try:
-            result = self.ask("upload", key, lambda: self._put(key, body, seen))
+            result = self.ask("upload", key, lambda: self._put(key, body, expected_version))
             if result is not None:
                 return result
             if read_etag(self.head(key)["e_tag"]) != stored.etag:
@@ -109,7 +107,7 @@ class SmallObjects:
             raise ObjectChangedError(error.doing, "the object was deleted in the meantime") from error
 
     def _put(self, key: str, body: bytes, mode: PutMode) -> PutResult | None:
-        """Write an object under a condition. None if the store does not support conditions."""
+        """Write an object with a precondition. Return None if the store does not support that."""
         if self.conditional:
             try:
                 return self._write(key, body, mode)
@@ -145,33 +143,36 @@ class SmallObjects:
 
 
 def read_etag(text: str | None) -> str | None:
-    """The entity tag in the format of headers (RFC 9110, section 8.8.3). None if it is missing.
+    """Return an ETag in the quoted form of headers (RFC 9110, section 8.8.3), or None if it is empty.
 
-    Some answers have no quotes around it: Azure's listings, and Ceph's for a completed upload. Some are
-    empty.
+    Some responses omit the quotes: Azure's listings, and Ceph's response to a completed upload.
     """
     value = (text or "").strip().removeprefix("W/").strip('"')
     return f'"{value}"' if value else None
 
 
 def find_arrived(store: Store, key: str, size: int, crc: int) -> Stored | None:
-    """The object at `key`, if it has this size and CRC-32. None also if it cannot be read."""
+    """Return the object at `key` if it is readable and has this size and CRC-32, else None."""
     with suppress(StorageError):
-        there = store.head(key)
-        if there.size == size:
-            found = 0
-            for chunk in store.get(key, etag=there.etag):
-                found = crc32(chunk, found)
-            return there if found == crc else None
+        stored = store.head(key)
+        if stored.size == size:
+            actual_crc = 0
+            for chunk in store.get(key, etag=stored.etag):
+                actual_crc = crc32(chunk, actual_crc)
+            return stored if actual_crc == crc else None
     return None
 
 
 def write_once(store: Store, key: str, body: bytes, write: Callable[[], Stored]) -> Stored:
-    """Call `write`, a conditional write of `body`. A retry that only met its own first attempt succeeds."""
+    """Call `write`, a conditional write of `body`, tolerating a lost response.
+
+    If a retry is rejected but the object contains `body`, an earlier attempt succeeded, and that object is
+    returned.
+    """
     try:
         return write()
     except (ObjectExistsError, ObjectChangedError, ObjectLockedError) as error:
-        arrived = find_arrived(store, key, len(body), crc32(body)) if error.retries else None
-        if arrived is None:
+        written = find_arrived(store, key, len(body), crc32(body)) if error.retries else None
+        if written is None:
             raise
-        return arrived
+        return written

@@ -1,4 +1,4 @@
-"""Deletes many objects with concurrent requests, for stores that delete one object a request."""
+"""Deletes objects with concurrent requests, for stores without a bulk delete."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ AT_ONCE = 8
 def delete_each(delete: Callable[[str], None], keys: Sequence[str]) -> dict[str, StorageError]:
     """Call `delete` for each key, concurrently. Return the keys that failed, each with its StorageError."""
     with ThreadPoolExecutor(AT_ONCE) as pool:
-        found = zip(keys, pool.map(lambda key: _failure(delete, key), keys), strict=True)
-        return {key: error for key, error in found if error is not None}
+        results = zip(keys, pool.map(lambda key: _failure(delete, key), keys), strict=True)
+        return {key: error for key, error in results if error is not None}
 
 
 def _failure(delete: Callable[[str], None], key: str) -> StorageError | None:

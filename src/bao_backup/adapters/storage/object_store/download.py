@@ -1,4 +1,4 @@
-"""Reads one object in chunks, and continues after broken connections."""
+"""Downloads an object in chunks, resuming after broken connections."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from obstore import GetOptions, GetResult
     from obstore.store import ObjectStore
 
-#: Attempts to continue a broken read that makes no progress.
+#: The limit on consecutive attempts that make no progress.
 READ_TRIES = 3
 
 #: Bytes of each chunk.
@@ -33,7 +33,7 @@ CHUNK = MIB
 
 
 class ObjectReading:
-    """The state of reading one object: which object it is, and how much was read."""
+    """A resumable download of one object. Tracks its ETag and the bytes received."""
 
     def __init__(self, key: str, etag: str | None) -> None:
         self._key = key
@@ -46,10 +46,11 @@ class ObjectReading:
         return self._size is not None and self.offset >= self._size
 
     def chunks(self, small: SmallObjects, translator: Translator, target: Target) -> Iterator[bytes]:
-        """The object's chunks. Raises StorageError."""
-        doing, tries = translator.named("read", self._key), 0
+        """Yield the object's chunks, resuming after transient errors. Raises StorageError."""
+        doing = translator.named("read", self._key)
+        attempts = 0
         while not self.done:
-            before = self.offset
+            start_offset = self.offset
             try:
                 chunks = small.ask("read", self._key, partial(self.open, small.client, doing))
                 while True:
@@ -61,10 +62,10 @@ class ObjectReading:
                     yield chunk
                 self.check_end(doing)
             except StorageError as error:
-                tries = 1 if self.offset > before else tries + 1
-                if not (error.transient and self.etag) or tries >= READ_TRIES:
+                attempts = 1 if self.offset > start_offset else attempts + 1
+                if not (error.transient and self.etag) or attempts >= READ_TRIES:
                     raise
-                time.sleep(target.first_retry_pause * 2**tries)
+                time.sleep(target.first_retry_pause * 2**attempts)
 
     def open(self, client: ObjectStore, doing: str) -> Iterator[bytes]:
         """Request the rest of the same object."""
@@ -80,7 +81,8 @@ class ObjectReading:
             raise ObjectChangedError(doing, "the object was replaced while it was being read")
         if result.range[0] != self.offset:
             raise InternalError(doing, f"requested byte {self.offset}, but got byte {result.range[0]}")
-        self.etag, self._size = etag or self.etag, meta["size"]
+        self.etag = etag or self.etag
+        self._size = meta["size"]
         return iter(result.stream(min_chunk_size=CHUNK))
 
     def check_end(self, doing: str) -> None:

@@ -1,8 +1,8 @@
-"""Lists a bucket with requests of our own, page by page, where the library cannot.
+"""Lists a bucket page by page with direct requests, where obstore cannot.
 
-The library refuses a whole page because of a single key that it does not support, such as "a//b". Anybody who
-writes to the bucket can add such an object, and it must not hide the backups. The library also takes any XML
-for an empty list, even a web page.
+obstore rejects a whole page because of one unsupported key, such as "a//b". Anyone with write access can add
+such an object, and it must not hide the backups. obstore also mistakes any XML, even a web page, for an empty
+listing.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.settings import check_key
 
 _BROKEN = "upgrade the store: its list responses are invalid"
-#: Objects on the first page after a key: those of a batch of deletions fit.
+#: The size of the first page after a given key. It is large enough for one batch of deletions.
 SHORT_PAGE = 200
 
 
@@ -37,8 +37,8 @@ def list_pages(ask: Callable[[str], ListingPage], doing: str) -> Iterator[Stored
     """Yield the objects of all pages, except those with keys that no backup can have.
 
     Args:
-        ask: returns the page for a token. The first page has the empty token. Raises ValueError for an
-            invalid answer, and StorageError.
+        fetch_page: returns the page for a token, which is empty for the first page. Raises ValueError for
+            an invalid response, and StorageError.
         doing: the action, for errors.
 
     Raises StorageError.
@@ -62,17 +62,17 @@ def list_pages(ask: Callable[[str], ListingPage], doing: str) -> Iterator[Stored
 def list_after(
     after: str, short_page: Callable[[str], ListingPage], list_all: Callable[[str], Iterator[Stored]]
 ) -> Iterator[Stored]:
-    """Yield the objects after a key, the first ones from a short page: most callers need no more.
+    """Yield the objects after a key, starting with a short page because most callers need no more.
 
-    Both functions take the key after which they begin. If the short page fails, `list_all` does all the work,
-    and raises the errors.
+    Both functions take the key to start after. If the short page fails or is implausible, `list_all` does the
+    whole listing and raises any errors.
     """
     try:
         page = short_page(after)
     except (StorageError, ValueError):
         page = ListingPage((), "")
     keys = [stored.key for stored in page.objects]
-    # Some stores answer a key that they do not expect with an empty page.
+    # Some stores return an empty page for a start key that they do not expect.
     if not keys or keys != sorted(keys) or not all(key > after and _is_valid(key) for key in keys):
         yield from list_all(after)
         return
@@ -82,7 +82,7 @@ def list_after(
 
 
 def page_query(folder: str, token: str) -> dict[str, str]:
-    """The parameters of a request for a page of S3 or Google. An empty folder means the whole bucket."""
+    """Return the query parameters for a page of S3 or GCS. An empty folder means the whole bucket."""
     query = {"list-type": "2", "encoding-type": "url"}
     if folder:
         query["prefix"] = f"{folder}/"
@@ -92,7 +92,7 @@ def page_query(folder: str, token: str) -> dict[str, str]:
 
 
 def read_page(answer: ET.Element) -> ListingPage:
-    """Read a page of S3 or Google. Raises ValueError.
+    """Parse a page of an S3 or GCS listing. Raises ValueError.
 
     Source: Amazon S3 API Reference, "ListObjectsV2". Google's XML API has the same one.
     """
@@ -101,12 +101,12 @@ def read_page(answer: ET.Element) -> ListingPage:
     decode = unquote_plus if answer.findtext("EncodingType") == "url" else str
     objects = [
         Stored(
-            key=decode(each.findtext("Key", "")),
-            size=bounded_size(each.findtext("Size", "")),
-            modified=listed_time(datetime.fromisoformat(each.findtext("LastModified", ""))),
-            etag=read_etag(each.findtext("ETag")),
+            key=decode(element.findtext("Key", "")),
+            size=bounded_size(element.findtext("Size", "")),
+            modified=listed_time(datetime.fromisoformat(element.findtext("LastModified", ""))),
+            etag=read_etag(element.findtext("ETag")),
         )
-        for each in answer.iter("Contents")
+        for element in answer.iter("Contents")
     ]
     token = answer.findtext("NextContinuationToken", "")
     if answer.findtext("IsTruncated", "").lower() != "true":
@@ -117,7 +117,7 @@ def read_page(answer: ET.Element) -> ListingPage:
 
 
 def listed_time(moment: datetime) -> datetime:
-    """The time in UTC, or the nearest one in bounds: one object must not hide the others."""
+    """Return a listed time in UTC, clamped to the valid range so that one object cannot fail a listing."""
     try:
         return bounded_time(moment)
     except ValueError:

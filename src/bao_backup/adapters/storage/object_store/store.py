@@ -1,4 +1,4 @@
-"""Any object store that the obstore library supports, behind the port `Store`."""
+"""Implements the `Store` port for any object store that obstore supports."""
 
 from __future__ import annotations
 
@@ -45,21 +45,21 @@ if TYPE_CHECKING:
 
 #: Objects on each page of a listing.
 PAGE = 1000
-#: An upload of up to so many bytes is held in memory, if another client may have to repeat it.
+#: Uploads up to this size are buffered in memory if a fallback client may have to repeat them.
 REPEATABLE = 8 * MIB
 
 _BROKEN_LIST = "upgrade the store: its pagination is broken"
 
 Sweep = Callable[[str, float], int]
-#: From keys and a function that deletes one object: the keys that may still exist, with the errors.
+#: Takes keys and a function that deletes one object. Returns the errors of the keys that may still exist.
 DeleteMany = Callable[[Sequence[str], Callable[[str], None]], Mapping[str, StorageError]]
-#: Locks a new object until this time, or leaves that to the bucket. Returns the end of the lock, or raises
-#: StorageError.
+#: Locks a new object until the given time, or leaves that to the bucket. Returns when the lock expires, or
+#: raises StorageError.
 Lock = Callable[[Stored, datetime], datetime | None]
 
 
 class ObjectStoreHandle(NamedTuple):
-    """An open bucket: the library's client, its location, and the vendor's functions."""
+    """An open bucket: its obstore client, its location, and the provider-specific operations."""
 
     client: ObjectStore
     location: str
@@ -69,9 +69,9 @@ class ObjectStoreHandle(NamedTuple):
     delete_exactly: Callable[[Stored], None]
     #: Gets a page of a listing by its token (see `pages`), if the library cannot read the keys.
     list_page: Callable[[str, str], ListingPage]
-    #: Returns a key that this store does not change, or raises ConfigurationError.
+    #: Returns the key, or raises ConfigurationError if it is invalid or this store would alter it.
     check: Callable[[str], str] = check_key
-    #: Gets a short page of a folder after a key. The library always asks for a whole one.
+    #: Fetches a short page of a folder after a key. obstore always requests a full page.
     short_page: Callable[[str, str], ListingPage] | None = None
     #: Deletes many objects with few requests. None: one request for each object.
     delete_many: DeleteMany | None = None
@@ -82,12 +82,12 @@ class ObjectStoreHandle(NamedTuple):
     #: Returns the facts of the bucket. Raises StorageError.
     describe: Callable[[], StoreFacts] = StoreFacts
     now: Callable[[str], datetime | None] = lambda _folder: None
-    #: None: every object can be read at once.
+    #: None: the store has no archive tier.
     tiers: Tiers | None = None
     exempt: Exempt = lambda _key, _until: False
     #: Returns another client for this upload, or None. It may read ahead in the source.
     upload_client: Callable[[str, ChunkSource], ObjectStore | None] | None = None
-    #: Returns the client that avoids this refusal of a write, or None.
+    #: Returns a client that avoids this write error, or None.
     other_client: Callable[[StorageError], ObjectStore | None] | None = None
     #: Raises StorageError if deleting this object may only hide a locked one.
     check_free: Callable[[str], None] = lambda _key: None
@@ -101,53 +101,57 @@ class CloudStore:
         self._client = place.client
         self._location = place.location
         self._translator = place.translator
-        proxy = (getattr(place.client, "client_options", None) or {}).get("proxy_url", "")
+        client_options = getattr(place.client, "client_options", None) or {}
+        proxy = client_options.get("proxy_url", "")
         self._translator.proxy = "" if proxy in ("", NOWHERE) else str(read_proxy("the target", proxy))
         self._check = place.check
         self._short_page = place.short_page
         self._tiers = place.tiers
         self._upload_client = place.upload_client or (lambda _key, _source: None)
         self._target = target
-        of_class = {"Storage-Class": target.storage_class} if target.storage_class else {}
-        self._attributes = {**of_class, **target.metadata} or None
+        class_attribute = {"Storage-Class": target.storage_class} if target.storage_class else {}
+        self._attributes = {**class_attribute, **target.metadata} or None
         options = ObjectOptions(self._attributes, target.tags)
         self._small = SmallObjects(place.client, place.translator, options, target)
 
     @property
     def location(self) -> str:
-        """Such as "s3://bucket"."""
+        """The bucket's URL, such as "s3://bucket"."""
         return self._location
 
     @property
     def conditional(self) -> bool:
-        """False as soon as the store has refused a condition."""
+        """Whether conditional writes are in use. False once the store has rejected them as unsupported."""
         return self._small.conditional
 
     def put(self, key: str, chunks: Iterator[bytes]) -> Stored:
-        """Upload in parts; the object appears when the last one is in and the upload is completed.
+        """Stream chunks as a multipart upload. The object appears when the upload is completed.
 
-        The library reads the chunks in the calling thread, and panics if it is called again there. So their
-        source must not use such a store in this thread.
+        obstore reads the chunks in the calling thread, and panics if it is re-entered. So their source must
+        not use a `CloudStore` in this thread.
         """
-        held = REPEATABLE if self._place.other_client else 0
-        source = ChunkSource(chunks, self._target.part_size * MAX_PARTS, summed=True, held=held)
-        begun = datetime.now(UTC)
+        rewind_limit = REPEATABLE if self._place.other_client else 0
+        source = ChunkSource(chunks, self._target.part_size * MAX_PARTS, summed=True, held=rewind_limit)
+        started_at = datetime.now(UTC)
         # The library does not close the iterator if a request fails.
         try:
             client = self._upload_client(self._check(key), source) or self._client
-            sent = call_with_retries(lambda: self._upload(client, key, source), self._target)
+            outcome = call_with_retries(lambda: self._upload(client, key, source), self._target)
         except BaseException:
             if source.raised is not None:
                 raise source.raised from None
             raise
         finally:
             close(chunks)
-        if isinstance(sent, StorageError):
-            sent = self._after_failure(key, source, sent)
-        return self._finished(sent, begun)
+        stored = self._after_failure(key, source, outcome) if isinstance(outcome, StorageError) else outcome
+        return self._finished(stored, started_at)
 
     def _upload(self, client: ObjectStore, key: str, source: ChunkSource) -> Stored | StorageError:
-        """Upload once. An error is raised while a retry has all the data, and returned later."""
+        """Attempt an upload, switching to the fallback client if the error calls for it.
+
+        An error is raised while no chunk has been consumed, so that the caller can retry. After that, it is
+        returned.
+        """
         try:
             with self._translator.doing("upload", key):
                 result = obstore.put(
@@ -170,33 +174,38 @@ class CloudStore:
         return _sent(key, source.size, result)
 
     def _changes_client(self, refused: ObjectStore, error: StorageError) -> bool:
-        """Whether another client avoids the refusal. It writes from now on."""
-        other = self._place.other_client(error) if self._place.other_client else None
-        if other is None or other is refused:
+        """Switch to a fallback client that avoids `error`, for all later writes.
+
+        Return False if none does.
+        """
+        fallback = self._place.other_client(error) if self._place.other_client else None
+        if fallback is None or fallback is refused:
             return False
-        self._client = self._small.client = other
+        self._client = self._small.client = fallback
         return True
 
     def _after_failure(self, key: str, source: ChunkSource, error: StorageError) -> Stored:
-        """Return the object if only the answer to the completion was lost. Otherwise raise the error."""
+        """Return the object if the upload completed and only its response was lost. Otherwise raise."""
         if source.raised is not None:
             raise source.raised
-        doubtful = source.ended and (error.transient or error.retries)
-        if doubtful and (arrived := find_arrived(self, key, source.size, source.crc)):
-            return arrived
+        may_have_completed = source.ended and (error.transient or error.retries)
+        if may_have_completed and (written := find_arrived(self, key, source.size, source.crc)):
+            return written
         error.restartable |= error.transient and error.retries < self._target.max_retries
         raise error
 
     def create(self, key: str, body: bytes) -> Stored:
-        """One request that the store refuses if the object exists."""
+        """Write a small object with one conditional request, which fails if the object exists."""
         return self._write(self._check(key), body, lambda: self._small.create(key, body))
 
     def replace(self, stored: Stored, body: bytes) -> Stored:
-        """As `create`, but with the condition that the object is still the one that `stored` describes."""
+        """Replace a small object with one conditional request, which fails if `stored` has changed."""
         return self._write(self._check(stored.key), body, lambda: self._small.replace(stored, body))
 
     def _write(self, key: str, body: bytes, write: Callable[[], PutResult]) -> Stored:
-        begun, client = datetime.now(UTC), self._client
+        """Run a conditional write, repeating it with the fallback client if needed, and finalize it."""
+        started_at = datetime.now(UTC)
+        client = self._client
         send = partial(write_once, self, key, body, lambda: _sent(key, len(body), write()))
         try:
             stored = send()
@@ -204,10 +213,10 @@ class CloudStore:
             if not self._changes_client(client, error):
                 raise
             stored = send()
-        return self._finished(stored, begun)
+        return self._finished(stored, started_at)
 
     def _finished(self, stored: Stored, begun: datetime) -> Stored:
-        """Verify and lock a new object, if configured. Delete it if that fails."""
+        """Verify a new object's encryption and lock it, as configured. Delete it if that fails."""
         try:
             if self._place.confirm is not None:
                 self._place.confirm(stored)
@@ -220,11 +229,11 @@ class CloudStore:
             raise
 
     def get(self, key: str, *, etag: str | None = None) -> Iterator[bytes]:
-        """Stream the object. After a broken connection, the reading continues at the same byte."""
+        """Stream the object, resuming at the same byte after a broken connection."""
         return self._read(self._check(key), etag)
 
     def head(self, key: str) -> Stored:
-        """One request. The answer does not distinguish a missing bucket from a missing object."""
+        """Fetch an object's metadata. A missing bucket is indistinguishable from a missing object."""
         return _stored(self._small.head(self._check(key)))
 
     def list(self, prefix: str, *, after: str = "") -> Iterator[Stored]:
@@ -236,9 +245,12 @@ class CloudStore:
             yield from self._list(folder, after)
 
     def _list(self, folder: str, after: str) -> Iterator[Stored]:
+        """List with obstore, falling back to direct requests where its listing fails or is empty."""
         with self._translator.doing("list", folder):
             pages = obstore.list(self._client, folder or None, offset=after or None, chunk_size=PAGE)
-        first, last, ordered = None, after, True
+        first_key = None
+        last_key = after
+        is_sorted = True
         while True:
             try:
                 with self._translator.doing("list", folder):
@@ -247,36 +259,42 @@ class CloudStore:
                     except InvalidPathError:
                         break  # there is an object with a key such as "a//b"
             except StorageError as error:
-                if not (error.transient and self._target.max_retries and ordered) or error.retries:
+                if not (error.transient and self._target.max_retries and is_sorted) or error.retries:
                     raise
-                break  # the library does not retry an answer that ends early, and cannot go on
-            if page is None and first is None:
-                break  # the bucket is empty, or the answer is a web page
+                break  # obstore can neither retry nor resume a truncated response
+            if page is None and first_key is None:
+                break  # the bucket is empty, or the response is a web page
             if page is None:
                 return
             for meta in page:
-                if meta["path"] == first:
+                key = meta["path"]
+                if key == first_key:
                     why = "the store keeps returning the same page"
                     raise StorageError(self._translator.named("list", folder), why, hint=_BROKEN_LIST)
-                ordered = ordered and not after < meta["path"] < last
-                first, last = first or meta["path"], max(last, meta["path"])
-                if meta["path"] > after:  # some stores ignore the offset
+                is_sorted = is_sorted and not after < key < last_key
+                first_key = first_key or key
+                last_key = max(last_key, key)
+                if key > after:  # some stores ignore the offset
                     yield _stored(meta)
         # Stores list in the order of keys, so the last key shows which objects were yielded already.
-        rest = list_pages(partial(self._place.list_page, folder), self._translator.named("list", folder))
-        yield from (stored for stored in rest if stored.key > last)
+        full_listing = list_pages(
+            partial(self._place.list_page, folder), self._translator.named("list", folder)
+        )
+        yield from (stored for stored in full_listing if stored.key > last_key)
 
     def list_tiers(self, prefix: str) -> Iterator[Stored]:
-        """List by requests of our own: the library leaves the tiers out."""
+        """List objects with their `archived` flag, using direct requests because obstore omits the tier."""
         folder = check_prefix(prefix)
-        return self.list(prefix) if self._tiers is None else self._tiers.list(f"{folder}/" if folder else "")
+        if self._tiers is None:
+            return self.list(prefix)
+        return self._tiers.list(f"{folder}/" if folder else "")
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """By a tag or a hold."""
+        """Exempt an object from lifecycle rules, using the provider's tag or hold."""
         return self._place.exempt(self._check(key), until)
 
     def delete(self, key: str) -> None:
-        """One request, after a look at a backup's lock. Only some stores report a missing object."""
+        """Delete an object, ignoring a missing one. For a backup, check its lock first."""
         if key.endswith(BACKUP_SUFFIXES):
             self._place.check_free(self._check(key))
         self._delete(key)
@@ -286,16 +304,16 @@ class CloudStore:
             self._small.ask("delete", self._check(key), lambda: obstore.delete(self._client, key))
 
     def delete_if_unchanged(self, stored: Stored) -> None:
-        """One request that the store refuses if the object was replaced.
+        """Delete an object with a conditional request, which fails if the object was replaced.
 
         Some stores ignore the condition, so this checks first.
         """
         try:
-            there = self.head(stored.key)
-            if None not in (stored.etag, there.etag) and stored.etag != there.etag:
+            current = self.head(stored.key)
+            if None not in (stored.etag, current.etag) and stored.etag != current.etag:
                 doing = f"delete {self._location}/{stored.key}"
                 raise ObjectChangedError(doing, "the object was replaced in the meantime")
-            self._place.delete_exactly(replace(there, locked_until=stored.locked_until))
+            self._place.delete_exactly(replace(current, locked_until=stored.locked_until))
         except ObjectNotFoundError:
             return
 
@@ -317,11 +335,11 @@ class CloudStore:
             return self._place.sweep(folder, dead_after)
 
     def now(self, prefix: str) -> datetime | None:
-        """One request, where a store can be full."""
+        """Fetch the store's time. Only providers whose stores can be full do so; the others return None."""
         return self._place.now(check_prefix(prefix))
 
     def describe(self) -> StoreFacts:
-        """Ask with one or a few requests."""
+        """Fetch the bucket's facts, with one or a few requests."""
         return self._place.describe()
 
     def _read(self, key: str, etag: str | None) -> Iterator[bytes]:

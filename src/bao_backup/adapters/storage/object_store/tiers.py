@@ -1,4 +1,4 @@
-"""Archive tiers and exemptions from lifecycle rules. The library knows neither."""
+"""Archive tiers and exemptions from lifecycle rules. obstore supports neither."""
 
 from __future__ import annotations
 
@@ -23,30 +23,33 @@ class Tiers(Protocol):
     """The archive tiers of one bucket. Both methods raise StorageError."""
 
     def list(self, beginning: str) -> Iterator[Stored]:
-        """List the objects whose keys begin with this text, with `archived`."""
+        """List the objects whose keys start with `prefix`, with their `archived` flag."""
         ...
 
     def thaw_command(self, key: str) -> Sequence[str]:
-        """The vendor's command that thaws this archived object. Empty if it is being thawed already."""
+        """Return the provider's command that thaws an archived object, or () if it is already thawing."""
         ...
 
 
 def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> ObjectArchivedError:
-    """The error, with the commands that thaw the object and all else that a restore of its backup reads.
+    """Return the error with a hint on how to thaw the object, and all others needed to restore its backup.
 
-    Each thaw takes hours, so people should not learn of the objects one after the other.
+    Each thaw takes hours, so the user should not discover the objects one at a time.
     """
     keys = {key}
-    before, suffix, rest = key.rpartition(SNAPSHOT_SUFFIX)
+    stem, suffix, tail = key.rpartition(SNAPSHOT_SUFFIX)
     if suffix:
-        backup = stored_key(before + suffix, encrypted=rest.startswith(".age"))
-        with suppress(StorageError):  # reading by key needs no right to list
-            listed = tiers.list(backup)
-            keys |= {each.key for each in listed if each.archived and _is_needed(each.key, backup)}
+        backup_key = stored_key(stem + suffix, encrypted=tail.startswith(".age"))
+        with suppress(StorageError):  # reading by key needs no permission to list
+            listed = tiers.list(backup_key)
+            keys |= {
+                stored.key for stored in listed if stored.archived and _is_needed(stored.key, backup_key)
+            }
     try:
-        commands = [shlex.join(command) for each in sorted(keys) if (command := tiers.thaw_command(each))]
+        thaw_commands = [tiers.thaw_command(archived_key) for archived_key in sorted(keys)]
     except StorageError:
         return error
+    commands = [shlex.join(command) for command in thaw_commands if command]
     hint = "the object is being restored from the archive tier, which takes hours: try again later"
     if commands:
         hint = (
@@ -57,12 +60,15 @@ def with_thaw_command(tiers: Tiers, key: str, error: ObjectArchivedError) -> Obj
 
 
 def _is_needed(key: str, backup: str) -> bool:
-    name = parse_attestation_key(key)
-    return key in {backup, receipt_key(backup)} or (name is not None and name.what == AttestationKind.TAKEN)
+    """Return whether `key` is the backup's snapshot, its receipt or a `TAKEN` attestation."""
+    attestation = parse_attestation_key(key)
+    return key in {backup, receipt_key(backup)} or (
+        attestation is not None and attestation.what == AttestationKind.TAKEN
+    )
 
 
 def retag(tags: ET.Element, until: datetime | None) -> bool:
-    """Set the value of `EXPIRY_TAG` in the XML of S3 or Azure. False if the object has no such tag."""
+    """Update `EXPIRY_TAG` in an S3 or Azure tag set, in place. Return False if there is no such tag."""
     for tag in tags.iter("Tag"):
         value = tag.find("Value")
         if tag.findtext("Key") == EXPIRY_TAG and value is not None and value.text in {EXPIRES, PINNED}:

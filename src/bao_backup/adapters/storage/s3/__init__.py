@@ -1,4 +1,4 @@
-"""Amazon S3 and stores that speak its API: target and credentials in, an open bucket out.
+"""The store adapter for Amazon S3 and S3-compatible stores.
 
 Never uses credentials of this machine that the target does not allow. Start with `open`.
 """

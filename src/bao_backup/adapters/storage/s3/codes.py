@@ -3,7 +3,7 @@
 Sources: Amazon S3 API Reference, "Error responses" (XMinio..., kms:... are MinIO's own); Amazon S3 User
 Guide, "Required permissions for Amazon S3 API operations"; AWS STS API Reference, "AssumeRoleWithWebIdentity"
 (MinIO's codes are among them); Amazon EKS Auth API Reference, "AssumeRoleForPodIdentity"; Cloudflare R2
-documentation, "Error codes". Backblaze B2 has no code for a lock: it answers AccessDenied.
+documentation, "Error codes". Backblaze B2 has no code for a lock: it returns AccessDenied.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from bao_backup.core.errors.storage import (
 
 
 class ChecksumRequiredError(StorageError):
-    """The bucket locks new objects, and so refuses a write without a checksum."""
+    """The bucket locks new objects, and therefore rejects a write without a checksum."""
 
 
 _OPTIONS = "correct spec.backup.target.s3"

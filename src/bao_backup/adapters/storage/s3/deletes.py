@@ -1,7 +1,7 @@
-"""Deletes up to 1,000 objects of an S3 bucket with one request, and reports why some of them remain.
+"""Bulk and conditional deletes for S3, with an error for each object that remains.
 
-The library does not report which deletes were refused. Some compatible stores do not support this request.
-There each object is deleted with a request of its own. Source: Amazon S3 API Reference, "DeleteObjects".
+obstore does not report which deletes were rejected. On compatible stores without bulk deletes, each object is
+deleted with its own request. Source: Amazon S3 API Reference, "DeleteObjects".
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import ObjectNotFoundError, StorageDeniedError, StorageError
 from bao_backup.core.storage.objects import Stored
 
-#: The largest number of keys in one request.
+#: S3's limit for one DeleteObjects request.
 MOST = 1000
 #: Codes for objects that were missing already, which is not an error.
 _GONE = ("NoSuchKey", "NoSuchVersion")
-#: Codes of answers that do not concern a single object.
+#: If the bulk request as a whole fails with one of these, the objects are deleted one by one.
 _NOT_TAKEN = (StorageDeniedError, ObjectNotFoundError)
 
 
@@ -43,47 +43,59 @@ class Deletes:
         self._translator = translator
 
     def delete(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
-        """Delete the objects, by `one` where bulk deletes fail. Return those that may remain, and why."""
+        """Delete the unlocked objects in bulk, falling back to `delete_one`.
+
+        Returns the errors of the objects that may remain, by key.
+        """
+        errors: dict[str, StorageError] = {}
         try:
-            failed = (
-                delete_each(self._locks.check_free, keys) if keys and self._locks.may_lock(keys[0]) else {}
-            )
+            if keys and self._locks.may_lock(keys[0]):
+                # This deletes nothing: it checks all locks concurrently.
+                errors = delete_each(self._locks.check_free, keys)
         except StorageError as error:
             return dict.fromkeys(keys, error)
-        free = [key for key in keys if key not in failed]
-        for start in range(0, len(free), MOST):
-            failed |= self._delete_page(free[start : start + MOST], one)
-        return failed
+        unlocked_keys = [key for key in keys if key not in errors]
+        for start in range(0, len(unlocked_keys), MOST):
+            errors |= self._delete_page(unlocked_keys[start : start + MOST], one)
+        return errors
 
     def delete_exactly(self, stored: Stored) -> None:
-        """Source: Amazon S3 User Guide, "How to perform conditional deletes"."""
-        key, timeout = stored.key, self._target.request_timeout_seconds
+        """Delete an object if it still has the ETag of `stored`. For a backup, check its lock first.
+
+        Source: Amazon S3 User Guide, "How to perform conditional deletes".
+        """
+        key = stored.key
+        timeout = self._target.request_timeout_seconds
         if key.endswith(BACKUP_SUFFIXES) and (stored.version or self._locks.expected):
             refuse_locked(self._requests.named("delete", key), stored.locked_until)
             self._locks.check_free(key)
         send = partial(self._requests.send, "delete", "DELETE", key, {}, timeout=timeout)
 
         def attempt() -> None:
-            answer = send(headers={"if-match": stored.etag} if stored.etag else {})
-            # Some stores do not support the condition. The caller has just looked at the object.
-            self._requests.parsed(send() if answer.status == 501 else answer, "delete", key)
+            response = send(headers={"if-match": stored.etag} if stored.etag else {})
+            if response.status == 501:
+                # The store does not support the condition. The caller has just checked the ETag.
+                response = send()
+            self._requests.parsed(response, "delete", key)
 
         call_with_retries(attempt, self._target)
 
     def _delete_page(self, keys: Sequence[str], one: Callable[[str], None]) -> dict[str, StorageError]:
+        """Delete keys with one bulk request, then retry transient failures one by one. Return the errors."""
         if len(keys) == 1:
             return delete_each(one, keys)
         try:
-            answer = call_with_retries(lambda: self._ask(keys), self._target)
+            result = call_with_retries(lambda: self._ask(keys), self._target)
         except StorageError as error:
             if type(error) is not StorageError and not isinstance(error, _NOT_TAKEN):
                 return dict.fromkeys(keys, error)
             return delete_each(one, keys)
-        if answer.tag == "Error":  # Amazon may fail after it has sent the status 200
+        if result.tag == "Error":  # Amazon may fail after it has sent the status 200
             return delete_each(one, keys)
-        failed = self._refused(answer, keys)
-        again = {key for key, error in failed.items() if error.transient and self._target.max_retries}
-        return {key: failed[key] for key in failed if key not in again} | delete_each(one, sorted(again))
+        errors = self._refused(result, keys)
+        retry_keys = {key for key, error in errors.items() if error.transient and self._target.max_retries}
+        final_errors = {key: error for key, error in errors.items() if key not in retry_keys}
+        return final_errors | delete_each(one, sorted(retry_keys))
 
     def _ask(self, keys: Sequence[str]) -> ET.Element:
         objects = "".join(f"<Object><Key>{escape(key)}</Key></Object>" for key in keys)
@@ -96,26 +108,24 @@ class Deletes:
         )
 
     def _refused(self, answer: ET.Element, keys: Sequence[str]) -> dict[str, StorageError]:
-        """The objects that the answer says were not deleted, each with the reason."""
+        """Return the errors in a DeleteObjects response, by key. An invalid response fails all keys."""
         if answer.tag != "DeleteResult":
             error = StorageError(
                 self._translator.named("delete from"), "the response has an unexpected format"
             )
             return dict.fromkeys(keys, error)
-        failed: dict[str, StorageError] = {}
-        for each in answer.iter("Error"):
-            fields = {part.tag: part.text or "" for part in each}
+        errors: dict[str, StorageError] = {}
+        for element in answer.iter("Error"):
+            fields = {part.tag: part.text or "" for part in element}
             if fields.get("Code") in _GONE:
                 continue
-            key, text = (
-                fields.get("Key", ""),
-                f"<Code>{fields.get('Code', '')}</Code>{fields.get('Message', '')}",
-            )
+            key = fields.get("Key", "")
+            text = f"<Code>{fields.get('Code', '')}</Code>{fields.get('Message', '')}"
             row = find_row(STORE.codes, fields.get("Code", ""), text)
-            failed[key] = self._translator.answered(row.status if row else 0, text, "delete", key)
-        if not failed.keys() <= set(keys):
+            errors[key] = self._translator.answered(row.status if row else 0, text, "delete", key)
+        if not errors.keys() <= set(keys):
             error = StorageError(
                 self._translator.named("delete from"), "the response lists objects that were not requested"
             )
             return dict.fromkeys(keys, error)
-        return failed
+        return errors

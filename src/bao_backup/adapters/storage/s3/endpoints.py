@@ -1,6 +1,6 @@
-"""The URLs of S3 and of the services that issue keys for it.
+"""Resolves the URLs of S3 buckets, and of the services that issue credentials for them.
 
-The addresses of Amazon's services in each partition, as botocore knows them.
+The domains of the AWS partitions come from botocore's data.
 """
 
 from __future__ import annotations
@@ -23,16 +23,16 @@ from bao_backup.core.plain_http import is_exposed
 from bao_backup.core.values import prepare_for_threads
 
 STS_ENDPOINT = "spec.backup.target.s3.stsEndpoint"
-#: The service with the keys of a task on Amazon ECS (Amazon ECS Developer Guide, "Task IAM role").
+#: The credential service of an ECS task (Amazon ECS Developer Guide, "Task IAM role").
 TASK_SERVICE = "http://169.254.170.2"
 #: Addresses besides loopback to which plain HTTP is allowed: those of ECS and of EKS Pod Identity
 #: (AWS SDKs and Tools Reference Guide, "Container credential provider").
 OF_CONTAINERS = ("169.254.170.2", "169.254.170.23", "fd00:ec2::23")
-#: The service with the keys of an instance on EC2 (Amazon EC2 User Guide, "Instance metadata").
+#: The metadata service of an EC2 instance (Amazon EC2 User Guide, "Instance metadata").
 INSTANCE_SERVICE = "http://169.254.169.254"
 INSTANCE_SERVICE_IPV6 = "http://[fd00:ec2::254]"
 
-#: AWS's variables for other endpoints, by their names in botocore's rules.
+#: An endpoint variant's name in botocore's rules -> the variable that enables it.
 VARIANTS = {"UseFIPS": "AWS_USE_FIPS_ENDPOINT", "UseDualStack": "AWS_USE_DUALSTACK_ENDPOINT"}
 _REGION = re.compile(r"[A-Za-z0-9-]{1,64}")
 
@@ -45,9 +45,10 @@ class TokenService(NamedTuple):
 
 
 def bucket_url(endpoint: str, bucket: str, *, path_style: bool) -> tuple[str, bool]:
-    """The bucket's URL for the library, and whether the bucket is part of the host.
+    """Return the bucket's endpoint URL for obstore, and whether it is virtual-hosted style.
 
-    An IP address, and a bucket whose name has dots (no certificate fits it), need the path style.
+    Path style is forced for an IP address, localhost, and a bucket name with dots, which no certificate
+    matches.
     """
     parts = split_endpoint(endpoint)
     host = parts.hostname or ""
@@ -62,7 +63,7 @@ def token_service(target: Target, region: str, environment: Mapping[str, str]) -
 
     Compatible stores with web identity (MinIO, Ceph) provide it at their own address.
 
-    Raises ConfigurationError if it is not an https URL: its answer contains keys.
+    Raises ConfigurationError if it is not an https URL: its response contains keys.
     """
     configured = {
         "AWS_ENDPOINT_URL_STS": environment.get("AWS_ENDPOINT_URL_STS", "").strip(),
@@ -86,7 +87,7 @@ def token_service(target: Target, region: str, environment: Mapping[str, str]) -
 
 
 def container_service(environment: Mapping[str, str]) -> str:
-    """The URL of the container's keys on ECS or with EKS Pod Identity. Empty elsewhere.
+    """Return the URL of the container credential service (ECS or EKS Pod Identity), or "".
 
     Raises ConfigurationError for a URL to which the container's token must not be sent.
     """
@@ -98,19 +99,21 @@ def container_service(environment: Mapping[str, str]) -> str:
                 "the value must be a path that starts with a slash",
             )
         return TASK_SERVICE + relative
-    name = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
-    url = environment.get(name, "").strip()
+    variable = "AWS_CONTAINER_CREDENTIALS_FULL_URI"
+    url = environment.get(variable, "").strip()
     if not url:
         return ""
     try:
         parts = urlsplit(url)
-        host, _ = parts.hostname or "", parts.port
+        host = parts.hostname or ""
+        _ = parts.port  # raises ValueError for an invalid port
     except ValueError:
-        parts, host = urlsplit(""), ""
-    usable = host and not parts.username and parts.scheme in ("http", "https")
-    if not usable or (is_exposed(url) and host not in OF_CONTAINERS):
+        parts = urlsplit("")
+        host = ""
+    is_usable = host and not parts.username and parts.scheme in ("http", "https")
+    if not is_usable or (is_exposed(url) and host not in OF_CONTAINERS):
         raise ConfigurationError(
-            f"read {name}",
+            f"read {variable}",
             "the value is neither an https URL nor a local address",
             hint="unset the variable, or use https",
         )
@@ -118,20 +121,20 @@ def container_service(environment: Mapping[str, str]) -> str:
 
 
 def instance_service(environment: Mapping[str, str]) -> str:
-    """The URL of the instance metadata service. Empty if the environment disables it.
+    """Return the URL of the instance metadata service, or "" if the environment disables it.
 
     Raises ConfigurationError if the environment has an invalid URL for it.
     """
     if environment.get("AWS_EC2_METADATA_DISABLED", "").strip().lower() == "true":
         return ""
-    name = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
-    url = environment.get(name, "").strip()
+    variable = "AWS_EC2_METADATA_SERVICE_ENDPOINT"
+    url = environment.get(variable, "").strip()
     if url:
-        split_endpoint(url, name)
+        split_endpoint(url, variable)
         return url.rstrip("/")
     mode = environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE", "").strip().lower()
-    older = not mode and environment.get("AWS_IMDS_USE_IPV6", "").strip().lower() == "true"
-    return INSTANCE_SERVICE_IPV6 if mode == "ipv6" or older else INSTANCE_SERVICE
+    legacy_ipv6 = not mode and environment.get("AWS_IMDS_USE_IPV6", "").strip().lower() == "true"
+    return INSTANCE_SERVICE_IPV6 if mode == "ipv6" or legacy_ipv6 else INSTANCE_SERVICE
 
 
 def _is_amazon(endpoint: str) -> bool:
@@ -165,17 +168,21 @@ prepare_for_threads(_Partitions)
 
 
 def amazon_url(service: str, region: str, environment: Mapping[str, str]) -> str:
-    """The URL of "s3" or "sts" in a region, without a final slash.
+    """Return the AWS endpoint of "s3" or "sts" in a region, without a trailing slash.
 
-    Raises ConfigurationError if the region is not a name, or lacks the endpoint that `environment` asks for.
+    Raises ConfigurationError if the region name is invalid, or the region does not have the FIPS or
+    dual-stack endpoint that `environment` selects.
     """
-    usual = f"https://{service}.{region}.{_domain(region)}"
-    wanted = {key: environment.get(name, "").strip().lower() == "true" for key, name in VARIANTS.items()}
-    return resolve(service, region, wanted) if any(wanted.values()) else usual
+    standard_url = f"https://{service}.{region}.{_domain(region)}"
+    variants = {key: environment.get(name, "").strip().lower() == "true" for key, name in VARIANTS.items()}
+    return resolve(service, region, variants) if any(variants.values()) else standard_url
 
 
 def resolve(service: str, region: str, variants: Mapping[str, bool]) -> str:
-    """The URL by botocore's rules. `variants` has names of `VARIANTS`. Raises ConfigurationError."""
+    """Resolve a URL with botocore's endpoint rules. Raises ConfigurationError.
+
+    `variants` has the keys of `VARIANT_VARIABLES`.
+    """
     from botocore.endpoint_provider import EndpointProvider  # noqa: PLC0415
     from botocore.exceptions import EndpointResolutionError  # noqa: PLC0415
     from botocore.loaders import Loader  # noqa: PLC0415
@@ -187,7 +194,7 @@ def resolve(service: str, region: str, variants: Mapping[str, bool]) -> str:
     try:
         return str(rules.resolve_endpoint(Region=region, **variants).url)
     except EndpointResolutionError as error:
-        names = " and ".join(VARIANTS[key] for key, wanted in variants.items() if wanted)
+        names = " and ".join(VARIANTS[key] for key, enabled in variants.items() if enabled)
         doing = f"resolve the {service} endpoint in {region}"
         raise ConfigurationError(
             doing, str(error), hint=f"unset {names}, or set the endpoint explicitly"
@@ -195,19 +202,24 @@ def resolve(service: str, region: str, variants: Mapping[str, bool]) -> str:
 
 
 def is_amazon(host: str) -> bool:
-    """Whether this is a host of Amazon's services, in any partition."""
-    domains = (each.outputs for each in _partitions())
-    return any(host.endswith((f".{each.dns_suffix}", f".{each.dual_stack_dns_suffix}")) for each in domains)
+    """Return whether a host belongs to AWS, in any partition."""
+    domains = (partition.outputs for partition in _partitions())
+    return any(
+        host.endswith((f".{domain.dns_suffix}", f".{domain.dual_stack_dns_suffix}")) for domain in domains
+    )
 
 
 def _domain(region: str) -> str:
+    """Return the DNS suffix of a region's partition, defaulting to the standard partition."""
     if not _REGION.fullmatch(region):  # it becomes a part of a host name
         doing = "read the bucket's region"
         raise ConfigurationError(
             doing, "the value is not a valid region name", hint='use a name such as "eu-central-1"'
         )
-    found = [each for each in _partitions() if re.match(each.region_regex, region)]
-    return (found or [each for each in _partitions() if each.id == "aws"])[0].outputs.dns_suffix
+    matches = [partition for partition in _partitions() if re.match(partition.region_regex, region)]
+    if not matches:
+        matches = [partition for partition in _partitions() if partition.id == "aws"]
+    return matches[0].outputs.dns_suffix
 
 
 @cache

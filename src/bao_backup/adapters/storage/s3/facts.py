@@ -1,7 +1,7 @@
 """Reads the facts of an S3 bucket: versioning, lock, rules and encryption, with one request each.
 
 Source: Amazon S3 API Reference, "GetBucketVersioning", "GetObjectLockConfiguration",
-"GetBucketLifecycleConfiguration" and "GetBucketEncryption". Compatible stores may lack them.
+"GetBucketLifecycleConfiguration" and "GetBucketEncryption". Compatible stores may not support them.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ _NOTHING = (
 )
 #: Status codes of stores that do not support such a request.
 _UNKNOWN = (405, 501)
-#: Further status codes of such stores, if the error code is unknown.
+#: Other statuses that such stores return, with the error type that results when the error code is unknown.
 _NO_ANSWER = {400: StorageError, 404: StorageRegionError}
 _VERB = "inspect"
 _AGED = ("Expiration", "Transition")
@@ -41,9 +41,11 @@ class BucketFacts:
         self._translator = translator
 
     def ask(self) -> StoreFacts:
-        """Read all facts. Raises StorageError if the bucket does not respond, or denies the request."""
-        versioning, lock = self._about("versioning"), self._about("object-lock")
-        lifecycle, encryption = self._about("lifecycle"), self._about("encryption")
+        """Fetch all facts. Denied or unsupported ones are unknown; other failures raise StorageError."""
+        versioning = self._about("versioning")
+        lock = self._about("object-lock")
+        lifecycle = self._about("lifecycle")
+        encryption = self._about("encryption")
         return StoreFacts(
             versioning=versioning if isinstance(versioning, UnknownFact) else _enabled(versioning, "Status"),
             lock=lock if isinstance(lock, UnknownFact) else _enabled(lock, "ObjectLockEnabled"),
@@ -54,28 +56,29 @@ class BucketFacts:
         )
 
     def _about(self, what: str) -> ET.Element | UnknownFact:
-        """One part of the bucket's configuration. An empty element if it is not configured."""
-        answer = call_with_retries(lambda: self._send(what), self._target)
-        if answer.status < 300:
-            return self._requests.parsed(answer, _VERB, "")
-        if any(f"<Code>{code}</Code>" in answer.text for code in _NOTHING):
+        """Fetch one subresource of the bucket's configuration. Return an empty element if it is not set."""
+        response = call_with_retries(lambda: self._send(what), self._target)
+        if response.status < 300:
+            return self._requests.parsed(response, _VERB, "")
+        if any(f"<Code>{code}</Code>" in response.text for code in _NOTHING):
             return ET.Element("Nothing")
-        if answer.status in _UNKNOWN:
+        if response.status in _UNKNOWN:
             return UnknownFact.NOT_OFFERED
-        error = self._error(answer)
+        error = self._error(response)
         if isinstance(error, StorageDeniedError):
             return UnknownFact.NOT_PERMITTED
-        if _NO_ANSWER.get(answer.status) is type(error):
-            return UnknownFact.NOT_OFFERED  # backups work without this right
+        if _NO_ANSWER.get(response.status) is type(error):
+            return UnknownFact.NOT_OFFERED  # backups work without this request
         raise error
 
     def _send(self, what: str) -> HttpAnswer:
-        answer = self._requests.send(
+        """Request a subresource. Raise only transient errors, so that the caller retries them."""
+        response = self._requests.send(
             _VERB, "GET", "", {what: ""}, timeout=self._target.request_timeout_seconds
         )
-        if answer.status >= 300 and answer.status not in _UNKNOWN and self._error(answer).transient:
-            raise self._error(answer)  # temporary: retry
-        return answer
+        if response.status >= 300 and response.status not in _UNKNOWN and self._error(response).transient:
+            raise self._error(response)
+        return response
 
     def _error(self, answer: HttpAnswer) -> StorageError:
         return self._translator.answered(answer.status, answer.text, _VERB, "", answer.headers)
@@ -89,25 +92,27 @@ def _default_lock(found: ET.Element) -> str:
     rule = found.find("Rule/DefaultRetention")
     if rule is None:
         return ""
-    days, years = rule.findtext("Days"), rule.findtext("Years")
-    length = f"{days} days" if days else f"{years} years"
-    return f"{rule.findtext('Mode', '')} for {length}".strip()
+    days = rule.findtext("Days")
+    years = rule.findtext("Years")
+    period = f"{days} days" if days else f"{years} years"
+    return f"{rule.findtext('Mode', '')} for {period}".strip()
 
 
 def _rules(found: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
-    """These actions of the enabled rules. Transitions count only into an archive class."""
+    """Parse the given actions of all enabled rules. A transition counts only if it is to an archive class."""
     rules: list[ExpiryRule] = []
     for rule in found.iter("Rule"):
         if rule.findtext("Status") != "Enabled":
             continue
-        prefixes = (rule.findtext(each) for each in ("Filter/And/Prefix", "Filter/Prefix", "Prefix"))
+        prefixes = (rule.findtext(path) for path in ("Filter/And/Prefix", "Filter/Prefix", "Prefix"))
         prefix = next((text for text in prefixes if text), "")
         conditions = {part.tag for part in rule.iterfind("Filter//*")} - {"And", "Prefix"}
         tags = {(tag.findtext("Key"), tag.findtext("Value")) for tag in rule.iter("Tag")}
-        for action in (each for each in rule if each.tag in actions):
+        for action in (child for child in rule if child.tag in actions):
             days = action.findtext("Days") or action.findtext("DaysAfterInitiation") or ""
-            date, archive = action.findtext("Date", "")[:10], action.findtext("StorageClass", "")
-            if (days.isdecimal() or date) and (not archive or archive in S3.archive_classes):
+            date = action.findtext("Date", "")[:10]
+            storage_class = action.findtext("StorageClass", "")
+            if (days.isdecimal() or date) and (not storage_class or storage_class in S3.archive_classes):
                 rules.append(
                     ExpiryRule(
                         id=rule.findtext("ID") or "",
@@ -115,7 +120,7 @@ def _rules(found: ET.Element, *actions: str) -> tuple[ExpiryRule, ...]:
                         days=int(days) if days.isdecimal() else 0,
                         conditional=bool(conditions),
                         date=date,
-                        archive=archive,
+                        archive=storage_class,
                         spares=SparedPins.ALL if (EXPIRY_TAG, EXPIRES) in tags else SparedPins.NONE,
                     )
                 )

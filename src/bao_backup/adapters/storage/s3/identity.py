@@ -1,8 +1,8 @@
-"""Chooses the identity for S3: the first configured one, in the order of AWS's own tools.
+"""Chooses the identity for S3: the first one that is configured, in the order of AWS's own tools.
 
-Keys; a role by web identity; a person's profile; the container's identity (ECS, EKS Pod Identity); the
-instance's role.
-Source: AWS SDKs and Tools Reference Guide, "Standardized credential providers".
+The order is: static keys, a role by web identity, the user's profile, the container's identity (ECS, EKS Pod
+Identity), the instance's role. Source: AWS SDKs and Tools Reference Guide, "Standardized credential
+providers".
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ REMEDY = (
     "with a token file, or give the pod or machine an IAM role"
 )
 VARIABLES = ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")
-#: How the usual settings of a profile begin that say nothing about a login.
+#: Prefixes of common profile settings that are unrelated to logging in.
 _PREFERENCES = ("region", "output", "cli_", "s3", "retry_mode", "max_attempts")
 
 
@@ -42,7 +42,7 @@ class Keys(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people. Only the end of the key, because others may read the logs."""
+        """The identity's name in messages. Only the key's end is shown, since others may read the logs."""
         return f"the access key ending in {self.key[-4:]}"
 
 
@@ -59,7 +59,7 @@ class IssuedKeys(NamedTuple):
 
 
 class WebIdentity(NamedTuple):
-    """A role for web identity. The token is in a file, which is read again each time."""
+    """A role assumed by web identity. The token file is reread for each login."""
 
     role: str
     token_file: str
@@ -68,7 +68,7 @@ class WebIdentity(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return f"the role {self.role} via web identity"
 
 
@@ -82,7 +82,7 @@ class ContainerIdentity(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return "the container's identity"
 
 
@@ -93,7 +93,7 @@ class InstanceIdentity(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         return "the machine's role"
 
 
@@ -107,7 +107,7 @@ class Profile(NamedTuple):
 
     @property
     def in_words(self) -> str:
-        """For people."""
+        """The identity's name in messages."""
         as_role = f", as the role {self.role}" if self.role else ""
         return f"the AWS profile {self.name or 'default'}{as_role}"
 
@@ -125,16 +125,16 @@ def choose_identity(
     """Choose the identity. Reads no token, and sends no request.
 
     Args:
-        target: the target. A role in it excludes keys.
-        credentials: as `core.storage.find_credentials` gives them.
+        target: the target. Its role cannot be combined with static keys.
+        credentials: from `core.storage.settings.find_credentials`.
         region: the bucket's region, which is also that of Amazon's token service.
         environment: AWS's own variables.
         doing: the action, for errors.
 
     Raises ConfigurationError if credentials are missing, incomplete or contradictory.
     """
-    of_environment = {name: environment[name] for name in VARIABLES if name in environment}
-    keys = _keys(credentials, doing) or _keys(find_credentials(of_environment), doing)
+    key_variables = {name: environment[name] for name in VARIABLES if name in environment}
+    keys = _keys(credentials, doing) or _keys(find_credentials(key_variables), doing)
     if keys and target.role_arn:
         raise ConfigurationError(
             doing,
@@ -150,12 +150,13 @@ def choose_identity(
 
 
 def is_store(identity: Identity) -> bool:
-    """Whether the store itself issues the keys."""
+    """Return whether the store itself issues this identity's keys."""
     return isinstance(identity, WebIdentity) and identity.service.is_store
 
 
 def _keys(credentials: Mapping[str, str], doing: str) -> Keys | None:
-    key, secret = credentials.get("accessKeyId"), credentials.get("secretAccessKey")
+    key = credentials.get("accessKeyId")
+    secret = credentials.get("secretAccessKey")
     if bool(key) != bool(secret):
         raise ConfigurationError(doing, "only one of accessKeyId and secretAccessKey is set")
     return Keys(key, secret, credentials.get("sessionToken")) if key and secret else None
@@ -164,7 +165,7 @@ def _keys(credentials: Mapping[str, str], doing: str) -> Keys | None:
 def _web_identity(
     target: Target, credentials: Mapping[str, str], region: str, environment: Mapping[str, str], doing: str
 ) -> WebIdentity | None:
-    """The role from the document, or from the variables that EKS sets in a pod."""
+    """Return the web identity from the target or from the variables that EKS sets in a pod, if any."""
     role = target.role_arn or environment.get("AWS_ROLE_ARN", "").strip()
     if not role:
         return None
@@ -184,7 +185,7 @@ def _web_identity(
 
 
 def has_profile(environment: Mapping[str, str]) -> bool:
-    """Whether a person's AWS profile may be used, and there is one."""
+    """Return whether the user has an AWS profile, and it may be used."""
     if not is_allowed(environment):
         return False
     if _named_profile(environment):
@@ -194,11 +195,12 @@ def has_profile(environment: Mapping[str, str]) -> bool:
 
 def _files(environment: Mapping[str, str]) -> Iterator[Path]:
     for variable, name in (("AWS_CONFIG_FILE", "config"), ("AWS_SHARED_CREDENTIALS_FILE", "credentials")):
-        named = environment.get(variable)
-        yield Path(os.path.expanduser(named)) if named else home_file(environment, ".aws", name)
+        override = environment.get(variable)
+        yield Path(os.path.expanduser(override)) if override else home_file(environment, ".aws", name)
 
 
 def _profile(target: Target, region: str, environment: Mapping[str, str]) -> Profile | None:
+    """Return the user's profile if it is named, must assume the target's role, or has a default login."""
     name = _named_profile(environment)
     if not has_profile(environment) or not (name or target.role_arn or _has_default_login(environment)):
         return None
@@ -210,20 +212,23 @@ def _named_profile(environment: Mapping[str, str]) -> str:
 
 
 def _has_default_login(environment: Mapping[str, str]) -> bool:
-    """Whether the default profile has more than preferences, as it often has not on a machine with a role."""
-    import configparser  # noqa: PLC0415 - only for a person
+    """Return whether the default profile configures a login.
 
-    files = configparser.RawConfigParser()
+    On a machine with a role, it often contains only preferences such as the region.
+    """
+    import configparser  # noqa: PLC0415 - only for a user's profile
+
+    config = configparser.RawConfigParser()
     try:
-        files.read(_files(environment))
+        config.read(_files(environment))
     except (configparser.Error, UnicodeError):
-        return True  # botocore says what is wrong
-    sections = (files[name] for name in ("default", "profile default") if files.has_section(name))
+        return True  # let botocore report the problem
+    sections = (config[name] for name in ("default", "profile default") if config.has_section(name))
     return any(not key.startswith(_PREFERENCES) for section in sections for key in section)
 
 
 def _ambient(environment: Mapping[str, str], doing: str) -> ContainerIdentity | InstanceIdentity:
-    """The identity of the environment. The metadata service is the last choice."""
+    """Return the container's identity, or as a last resort the instance's role."""
     url = container_service(environment)
     if url:
         return ContainerIdentity(

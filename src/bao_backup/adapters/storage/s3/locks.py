@@ -1,4 +1,4 @@
-"""Locks the objects of an S3 bucket after their uploads, and finds out whether the bucket locks them itself.
+"""Locks S3 objects after their upload, and checks their locks before they are deleted.
 
 The library cannot send a lock with a multipart upload. So a new object has no lock for a moment. The receipt,
 which makes the backup count, is written afterwards. Source: Amazon S3 API Reference, "PutObjectRetention",
@@ -31,7 +31,7 @@ _HINT = (
     "without objectLock, the bucket's default retention applies"
 )
 _NEEDS = "; retention requires the s3:GetObjectRetention permission"
-#: The answers about an object that has no lock or is missing, and about a bucket without locks.
+#: Match the errors for an object that has no lock or is missing, and for a bucket without object lock.
 _NO_LOCK = re.compile(r"NoSuchObjectLockConfiguration|NoSuchKey")
 _NO_LOCKS = re.compile(r"ObjectLockConfigurationNotFound|missing Object ?Lock")
 #: The key has a delete marker, or the store has no such locks.
@@ -39,12 +39,12 @@ _UNSUPPORTED = (405, 501)
 
 
 def expects_locks(target: Target) -> bool:
-    """Whether the bucket's objects have locks: those of the target, or the bucket's own default."""
+    """Return whether the target locks objects, or declares that the bucket locks them by default."""
     return bool(target.object_lock or (target.s3 and target.s3.object_lock))
 
 
 def refuse_locked(doing: str, until: datetime | None) -> None:
-    """Raise ObjectLockedError if the lock has not ended."""
+    """Raise ObjectLockedError if `until` is in the future."""
     if until is not None and until > datetime.now(UTC):
         error = ObjectLockedError(doing, f"the object is locked until {until:%Y-%m-%d %H:%M:%S} UTC")
         error.until = until
@@ -52,37 +52,37 @@ def refuse_locked(doing: str, until: datetime | None) -> None:
 
 
 class Locks:
-    """Sets and reads the locks of one bucket, and remembers what the answers show. Any thread may use it."""
+    """Sets and reads the object locks of one bucket, and caches what responses reveal. Thread-safe."""
 
     def __init__(self, requests: S3Requests, target: Target) -> None:
         self._requests = requests
         self._target = target
         self._mode = target.object_lock.mode if target.object_lock else ""
-        #: Whether the bucket is known to lock: by the target, or by an answer.
+        #: Whether the bucket is known to lock objects, from the target or from a response.
         self.expected = expects_locks(target)
         #: Whether the store denied reading an object's lock.
         self.unreadable = False
         #: Only a bucket with versions can lock. None: nothing was written yet.
         self._versioned: bool | None = None
-        self._lockable, self._asked = True, False
+        self._lockable = True
+        self._asked = False
         self._asking = threading.Lock()
 
     def after_upload(self, stored: Stored, until: datetime) -> datetime | None:
-        """Lock a new object, or find the lock that it has by default. Returns its end, if that is known."""
+        """Lock a new object, or read its default lock. Return when the lock expires, if that is known."""
         if self._target.object_lock:
             return self._lock(stored, until)
         self._versioned = self._versioned or stored.version is not None
         if not self.expected and (not self._versioned or not self._lockable or self.unreadable):
             return None
-        query = {"retention": ""} | ({"versionId": stored.version} if stored.version else {})
-        return self._locked_until(stored.key, query)
+        return self._locked_until(stored.key, _retention_query(stored))
 
     def _lock(self, stored: Stored, until: datetime) -> datetime:
-        """Lock this version of the object. Returns the lock's end, which the bucket's default may extend.
+        """Lock this object version, and return when the lock expires.
 
-        Raises StorageError if the lock is too short.
+        The bucket's default may extend the lock. Raises StorageError unless it lasts at least until `until`.
         """
-        query = {"retention": ""} | ({"versionId": stored.version} if stored.version else {})
+        query = _retention_query(stored)
         body = (
             f'<Retention xmlns="{NAMESPACE}">'
             f"<Mode>{self._mode}</Mode>"
@@ -105,14 +105,14 @@ class Locks:
         try:
             call_with_retries(attempt, self._target)
         except StorageError as error:
-            longer = self._locked_until(stored.key, query)
-            if longer is not None and longer >= until:
-                return longer  # the bucket's default lock is longer, and cannot be shortened
+            existing_expiry = self._locked_until(stored.key, query)
+            if existing_expiry is not None and existing_expiry >= until:
+                return existing_expiry  # the bucket's default lock is longer, and cannot be shortened
             raise type(error)(error.doing, error.why, hint=_HINT, details=error.details) from error
         return until
 
     def check_free(self, key: str) -> None:
-        """Raise StorageError for a lock or a legal hold, and for an unknown lock in a bucket that locks.
+        """Raise StorageError if an object is locked or held, or its lock is unknown in a locking bucket.
 
         S3 accepts the deletion of a locked object, and hides the object behind a delete marker.
         """
@@ -128,9 +128,10 @@ class Locks:
             ) from error
         except StorageError as error:
             if not self.expected and not _may_pass(error):
-                return  # nothing is known, and nothing may be read: `check` warns
+                return  # no locks are expected, and none can be read; `bao-backup check` warns about this
             denied = isinstance(error, StorageDeniedError)
-            if not (denied and self._target.object_lock):  # the receipt has the end of the target's own lock
+            # the receipt records when the target's lock expires
+            if not (denied and self._target.object_lock):
                 why = (
                     "the object is kept because its lock status is unknown: "
                     f"{error.why}{_NEEDS if denied else ''}"
@@ -139,7 +140,7 @@ class Locks:
                 raise type(error)(doing, why, hint=hint, details=error.details) from error
             until = None
         refuse_locked(doing, until)
-        # No run sets a legal hold, so retention must work without the right to read one.
+        # No run sets a legal hold, so retention must work without permission to read one.
         try:
             hold = self._read(key, {"legal-hold": ""}) if self.may_lock(key) else None
         except StorageError as error:
@@ -150,7 +151,10 @@ class Locks:
             raise ObjectLockedError(doing, "the object is under a legal hold")
 
     def may_lock(self, key: str) -> bool:
-        """Whether it is worth reading an object's lock. Asks the bucket once. Raises StorageError."""
+        """Return whether objects may have locks worth reading. Raises StorageError.
+
+        The bucket's configuration is fetched at most once. `key` is only used in errors.
+        """
         with self._asking:
             if not (self.expected or self._versioned is False or self._asked):
                 self._ask_bucket(key)
@@ -158,57 +162,68 @@ class Locks:
         return self.expected or (self._versioned is not False and self._lockable and not self.unreadable)
 
     def _ask_bucket(self, key: str) -> None:
+        """Fetch whether the bucket has object lock enabled, and whether it locks by default."""
         try:
-            found = self._read("", {"object-lock": ""})
+            config = self._read("", {"object-lock": ""})
         except StorageDeniedError:
-            return  # the objects may tell
+            return  # the locks of the objects may still be readable
         except StorageError as error:
             if error.doing != self._requests.named("inspect", ""):
                 raise  # the login failed before the request
             if _may_pass(error):
                 doing = self._requests.named("delete", key)
                 raise type(error)(doing, error.why, hint=error.hint, details=error.details) from error
-            found = ET.Element("Nothing")  # the store does not know the request
-        self._lockable = found.findtext("ObjectLockEnabled") == "Enabled"
-        self.expected |= found.find("Rule/DefaultRetention") is not None
+            config = ET.Element("Nothing")  # the store does not support the request
+        self._lockable = config.findtext("ObjectLockEnabled") == "Enabled"
+        self.expected |= config.find("Rule/DefaultRetention") is not None
 
     def _locked_until(self, key: str, query: dict[str, str]) -> datetime | None:
-        """The end of the object's lock. None if there is none, or if it cannot be read."""
+        """Return when an object's lock expires. None if it is absent, unreadable, or in a weaker mode."""
         try:
-            found = self._read(key, query)
-            weaker = self._mode == "COMPLIANCE" and found.findtext("Mode") != "COMPLIANCE"
-            return None if weaker else _end_of(found)
+            retention = self._read(key, query)
+            is_weaker = self._mode == "COMPLIANCE" and retention.findtext("Mode") != "COMPLIANCE"
+            return None if is_weaker else _end_of(retention)
         except (StorageError, ValueError):
             return None
 
     def _read(self, key: str, query: dict[str, str]) -> ET.Element:
-        """A lock, a legal hold, or the bucket's setting. An empty element for none. Raises StorageError."""
+        """Fetch a retention, a legal hold or the bucket's lock configuration, and update the cached state.
+
+        Returns an empty element if there is none. Raises StorageError.
+        """
 
         def attempt() -> ET.Element:
             timeout = self._target.request_timeout_seconds
-            answer = self._requests.send("inspect", "GET", key, query, timeout=timeout)
-            if answer.status >= 300 and _NO_LOCKS.search(answer.text):
+            response = self._requests.send("inspect", "GET", key, query, timeout=timeout)
+            if response.status >= 300 and _NO_LOCKS.search(response.text):
                 self._lockable = False
                 return ET.Element("Nothing")
-            if answer.status in _UNSUPPORTED or (answer.status >= 300 and _NO_LOCK.search(answer.text)):
+            if response.status in _UNSUPPORTED or (response.status >= 300 and _NO_LOCK.search(response.text)):
                 return ET.Element("Nothing")
-            return self._requests.parsed(answer, "inspect", key)
+            return self._requests.parsed(response, "inspect", key)
 
         try:
-            found = call_with_retries(attempt, self._target)
+            setting = call_with_retries(attempt, self._target)
         except StorageDeniedError:
             self.unreadable |= "retention" in query
             raise
-        self.expected |= bool(found.findtext("RetainUntilDate"))
-        return found
+        self.expected |= bool(setting.findtext("RetainUntilDate"))
+        return setting
+
+
+def _retention_query(stored: Stored) -> dict[str, str]:
+    query = {"retention": ""}
+    if stored.version:
+        query["versionId"] = stored.version
+    return query
 
 
 def _may_pass(error: StorageError) -> bool:
-    """Whether a later request may be answered, and so the deletion that follows it."""
+    """Return whether an error may be temporary, so that the delete that follows could still succeed."""
     return error.transient or isinstance(error, StorageLoginError)
 
 
 def _end_of(retention: ET.Element) -> datetime | None:
-    """The end of a lock, or None. Raises ValueError."""
+    """Return a retention's RetainUntilDate, or None. Raises ValueError."""
     text = retention.findtext("RetainUntilDate")
     return bounded_time(datetime.fromisoformat(text)) if text else None

@@ -1,9 +1,7 @@
-"""Opens a bucket on Amazon S3 or a compatible store, from a target and credentials.
+"""Opens a bucket on Amazon S3 or a compatible store, and determines its region.
 
-Chooses between a target's default region and the region of its credentials.
-
-The CRD writes us-east-1 into each document without a region, so that value says nothing. But AWS_REGION may
-be the pod's region, and not the bucket's. So the store decides.
+The region can be ambiguous. The CRD writes us-east-1 into every document that sets none, and AWS_REGION may
+be the pod's region rather than the bucket's. `RegionProbingStore` then tries the candidates on first use.
 """
 
 from __future__ import annotations
@@ -65,15 +63,15 @@ if TYPE_CHECKING:
 
     from bao_backup.adapters.storage.s3.deletes import Deletes
 
-#: A folder without objects.
+#: An empty folder that is listed to test a region.
 _PROBE = ".bao-backup-region"
 
 
 class S3CredentialProvider(CredentialCache[IssuedKeys]):
-    """One identity's keys. The library calls it for each signature or now and then; any thread may."""
+    """Caches the keys of one identity. obstore may call it for each signature, from any thread."""
 
     def __call__(self) -> S3Credential:
-        """The keys as the library takes them. Raises as `keys`."""
+        """Return the keys in obstore's format. Raises StorageError if there are none."""
         issued = self.current()
         return {
             "access_key_id": issued.keys.key,
@@ -83,35 +81,36 @@ class S3CredentialProvider(CredentialCache[IssuedKeys]):
         }
 
     def keys(self) -> Keys:
-        """The keys that are good now. Raises StorageError where there are none."""
+        """Return the currently valid keys. Raises StorageError if there are none."""
         return self.current().keys
 
 
 def open_s3(target: Target, credentials: Mapping[str, str], again: Again | None = None) -> Store:
-    """Open a bucket; nothing is sent yet. `credentials` are from `core.storage.find_credentials`.
+    """Open a bucket without sending any request.
 
-    `again` reads them again.
-
-    Without any, the identity of the environment is used, with its CA, as by AWS's tools.
+    `credentials` come from `find_credentials`, and `reload` rereads them. Without credentials, the
+    environment's identity and CA bundle are used, as in AWS's tools.
 
     Raises:
-        ConfigurationError: target or credentials cannot work.
+        ConfigurationError: the target or the credentials are invalid.
     """
     location = f"s3://{target.bucket}"
     target, environment = with_settings(target, credentials, f"open {location}")
     _check(target, f"open {location}")
     region = target.region or credentials.get("region", "")
-    of_profile = "" if region else region_of_profile(target, credentials, f"open {location}")
-    # A profile that nobody has named may be meant for other buckets, as AWS_REGION may.
-    last = region or (os.environ.get("AWS_PROFILE") and of_profile) or DEFAULT_REGION
-    store: Store = _open_in(last, target, credentials, again, environment)
-    others = (of_profile, named_region(credentials, environment)) if region in {"", DEFAULT_REGION} else ()
-    for preferred in dict.fromkeys(others):
-        if preferred not in {"", last, DEFAULT_REGION}:
-            with suppress(ConfigurationError):  # a variable that is meant for another program names no region
-                store = cast(
-                    "Store", EitherRegion(_open_in(preferred, target, credentials, again, environment), store)
-                )
+    profile_region = "" if region else region_of_profile(target, credentials, f"open {location}")
+    # A profile that was not selected explicitly may be meant for other buckets, like AWS_REGION.
+    selected_profile_region = profile_region if os.environ.get("AWS_PROFILE") else ""
+    fallback_region = region or selected_profile_region or DEFAULT_REGION
+    store: Store = _open_in(fallback_region, target, credentials, again, environment)
+    if region not in {"", DEFAULT_REGION}:
+        return store
+    # Each candidate wraps the store so far, so the last one is probed first.
+    for candidate in dict.fromkeys((profile_region, named_region(credentials, environment))):
+        if candidate not in {"", fallback_region, DEFAULT_REGION}:
+            with suppress(ConfigurationError):  # a variable meant for another program may be no valid region
+                preferred = _open_in(candidate, target, credentials, again, environment)
+                store = cast("Store", EitherRegion(preferred, store))
     return store
 
 
@@ -122,36 +121,37 @@ def _open_in(
     again: Again | None,
     environment: Mapping[str, str],
 ) -> CloudStore:
+    """Build the store for one region: its credentials, obstore clients and S3-specific operations."""
     location = f"s3://{target.bucket}"
     endpoint = target.endpoint or amazon_url("s3", region, environment)
-    url, in_host = bucket_url(endpoint, target.bucket, path_style=target.use_path_style)
+    url, virtual_hosted = bucket_url(endpoint, target.bucket, path_style=target.use_path_style)
 
-    def choose(given: Mapping[str, str]) -> Identity:
-        return choose_identity(target, given, region, os.environ, f"open {location}")
+    def choose(current_credentials: Mapping[str, str]) -> Identity:
+        return choose_identity(target, current_credentials, region, os.environ, f"open {location}")
 
-    fresh = ReloadedCredentials(choose(credentials), choose, again, credentials)
-    authorities = authorities_of(credentials, environment)
+    current_identity = ReloadedCredentials(choose(credentials), choose, again, credentials)
+    ca_certificates = authorities_of(credentials, environment)
     translator = Translator(location, STORE)
-    keys = S3CredentialProvider(_fetching(fresh, target, authorities, translator), translator)
+    keys = S3CredentialProvider(_fetching(current_identity, target, ca_certificates, translator), translator)
 
     def connect(config: S3Config) -> S3Store:
         with translator.doing("open"):
             return S3Store(
                 target.bucket,
                 config=config,
-                client_options=client_options(target, url, authorities),
+                client_options=client_options(target, url, ca_certificates),
                 retry_config=retry_options(target),
                 # With an explicit provider, the library ignores variables such as AWS_SESSION_TOKEN.
                 credential_provider=keys,
             )
 
-    config = _config(target, region, url, in_host=in_host)
-    verified = url.startswith("https:") and not target.insecure_skip_verify
+    config = _config(target, region, url, in_host=virtual_hosted)
+    has_verified_tls = url.startswith("https:") and not target.insecure_skip_verify
     # Reading all CAs of the system takes 20 ms, so it is done only when there is a request.
     bucket = Bucket(
-        url if in_host else f"{url}/{target.bucket}",
+        url if virtual_hosted else f"{url}/{target.bucket}",
         region,
-        lambda: trusting(authorities, unverified=target.insecure_skip_verify),
+        lambda: trusting(ca_certificates, unverified=target.insecure_skip_verify),
         target.proxy,
         target.connect_timeout_seconds,
     )
@@ -159,58 +159,59 @@ def _open_in(
     tiers = S3Tiers(requests, target, region)
     sse = target.s3.sse if target.s3 else None
     locks = Locks(requests, target)
-    deletes = partial(_deletes, requests, target, translator, locks)
-    with_checksums = cache(lambda: connect(config | {"checksum_algorithm": "SHA256"}))
+    create_deleter = partial(_deletes, requests, target, translator, locks)
+    checksum_client = cache(lambda: connect(config | {"checksum_algorithm": "SHA256"}))
 
-    def other_client(refusal: StorageError) -> S3Store | None:
-        """Not every store accepts checksums, so they are sent once the bucket demands them."""
-        if not isinstance(refusal, ChecksumRequiredError) or "checksum_algorithm" in config:
+    def fallback_client(error: StorageError) -> S3Store | None:
+        """Return a client that sends checksums if the bucket demands them. Not every store accepts them."""
+        if not isinstance(error, ChecksumRequiredError) or "checksum_algorithm" in config:
             return None
         locks.expected = True
-        return with_checksums()
+        return checksum_client()
 
-    place = ObjectStoreHandle(
+    handle = ObjectStoreHandle(
         connect(config),
         location,
         translator,
-        UnfinishedUploads(requests, target).sweep,
-        lambda stored: deletes().delete_exactly(stored),
-        partial(_list_page, requests, target),
+        sweep=UnfinishedUploads(requests, target).sweep,
+        delete_exactly=lambda stored: create_deleter().delete_exactly(stored),
+        list_page=partial(_list_page, requests, target),
         short_page=partial(_short_page, requests, target),
         lock=locks.after_upload,
         confirm=partial(_confirm_encryption, requests, target, str(sse)) if sse else None,
-        delete_many=lambda keys, one: deletes().delete(keys, one),
+        delete_many=lambda keys, delete_one: create_deleter().delete(keys, delete_one),
         describe=partial(_describe, requests, target, translator, locks),
         now=partial(_now, requests, target),
         tiers=tiers,
         exempt=tiers.exempt,
-        upload_client=partial(cheaper_client, requests, config, connect) if verified else None,
-        other_client=other_client,
+        upload_client=partial(cheaper_client, requests, config, connect) if has_verified_tls else None,
+        other_client=fallback_client,
         check_free=locks.check_free,
     )
-    return CloudStore(place, target)
+    return CloudStore(handle, target)
 
 
 def _list_page(requests: S3Requests, target: Target, folder: str, token: str) -> ListingPage:
-    """A page of the bucket. Raises ValueError or StorageError."""
-    query, timeout = page_query(folder, token), target.request_timeout_seconds
-    return read_page(
-        call_with_retries(lambda: requests.ask("list", "GET", "", query, timeout=timeout), target)
-    )
+    """Fetch one page of a listing. Raises ValueError or StorageError."""
+    query = page_query(folder, token)
+    timeout = target.request_timeout_seconds
+    root = call_with_retries(lambda: requests.ask("list", "GET", "", query, timeout=timeout), target)
+    return read_page(root)
 
 
 def _short_page(requests: S3Requests, target: Target, folder: str, after: str) -> ListingPage:
-    """The first objects after a key, without retries. Raises ValueError or StorageError."""
+    """Fetch the first objects after a key, without retries. Raises ValueError or StorageError."""
     query = page_query(folder, "") | {"start-after": after, "max-keys": str(SHORT_PAGE)}
     return read_page(requests.ask("list", "GET", "", query, timeout=target.request_timeout_seconds))
 
 
 def _now(requests: S3Requests, target: Target, folder: str) -> datetime | None:
-    """The header `Date` of a short listing."""
-    query, timeout = page_query(folder, "") | {"max-keys": "1"}, target.request_timeout_seconds
-    answer = call_with_retries(lambda: requests.send("list", "GET", "", query, timeout=timeout), target)
+    """Return the store's time from the `Date` header of a one-key listing, or None if it is invalid."""
+    query = page_query(folder, "") | {"max-keys": "1"}
+    timeout = target.request_timeout_seconds
+    response = call_with_retries(lambda: requests.send("list", "GET", "", query, timeout=timeout), target)
     try:
-        return bounded_time(parsedate_to_datetime(answer.headers.get("date", "")).astimezone(UTC))
+        return bounded_time(parsedate_to_datetime(response.headers.get("date", "")).astimezone(UTC))
     except (ValueError, OverflowError):
         return None
 
@@ -222,7 +223,7 @@ def _deletes(requests: S3Requests, target: Target, translator: Translator, locks
 
 
 def _describe(requests: S3Requests, target: Target, translator: Translator, locks: Locks) -> StoreFacts:
-    from bao_backup.adapters.storage.s3.facts import BucketFacts  # noqa: PLC0415 - runs do not ask
+    from bao_backup.adapters.storage.s3.facts import BucketFacts  # noqa: PLC0415 - rarely needed
 
     facts = BucketFacts(requests, target, translator).ask()
     return replace(facts, locks_expected=locks.expected, locks_unreadable=locks.unreadable)
@@ -231,29 +232,29 @@ def _describe(requests: S3Requests, target: Target, translator: Translator, lock
 def _fetching(
     fresh: ReloadedCredentials[Identity], target: Target, authorities: str, translator: Translator
 ) -> Callable[[], IssuedKeys]:
-    """A function that gets the current keys. Sends no request yet."""
+    """Return a function that fetches the current keys. Sends no request yet."""
     identity = fresh()
     if isinstance(identity, Keys):
 
-        def read() -> IssuedKeys:
-            found = fresh()
-            assert isinstance(found, Keys)  # noqa: S101 - it never changes its kind
-            return IssuedKeys(found, fresh.until())
+        def read_static() -> IssuedKeys:
+            keys = fresh()
+            assert isinstance(keys, Keys)  # noqa: S101 - its type never changes
+            return IssuedKeys(keys, fresh.until())
 
-        return read
+        return read_static
     # Only loaded if there are no keys.
     from bao_backup.adapters.storage.credentials.request import RequestContext  # noqa: PLC0415
     from bao_backup.adapters.storage.s3.token_services import fetch  # noqa: PLC0415
 
-    # `insecureSkipVerify` is about the store alone: other services are always verified.
+    # `insecureSkipVerify` applies only to the store: other services are always verified.
     unverified = target.insecure_skip_verify and is_store(identity)
-    asking = RequestContext(
+    context = RequestContext(
         f"log in to s3://{target.bucket}",
         lambda: trusting(authorities, unverified=unverified),
         translator,
         target.proxy,
     )
-    return lambda: fetch(identity, asking)
+    return lambda: fetch(identity, context)
 
 
 def _check(target: Target, doing: str) -> None:
@@ -261,8 +262,8 @@ def _check(target: Target, doing: str) -> None:
         raise ConfigurationError(doing, "spec.backup.target.bucket is empty")
     if target.endpoint:
         split_endpoint(target.endpoint)
-    service = target.s3.sts_endpoint if target.s3 else ""
-    if service and split_endpoint(service, STS_ENDPOINT).scheme != "https":
+    sts_endpoint = target.s3.sts_endpoint if target.s3 else ""
+    if sts_endpoint and split_endpoint(sts_endpoint, STS_ENDPOINT).scheme != "https":
         raise ConfigurationError(doing, "the token service URL must use https")
 
 
@@ -273,7 +274,7 @@ def _config(target: Target, region: str, url: str, *, in_host: bool) -> S3Config
         # reason.
         "disable_bulk_delete": True,
         "metadata_endpoint": DEAD_URL,
-        "unsigned_payload": False,  # whatever AWS_UNSIGNED_PAYLOAD says
+        "unsigned_payload": False,  # regardless of AWS_UNSIGNED_PAYLOAD
         "endpoint": url,
         "virtual_hosted_style_request": in_host,
     }
@@ -294,14 +295,14 @@ def _confirm_encryption(requests: S3Requests, target: Target, wanted: str, store
     Source: Amazon S3 API Reference, "HeadObject".
     """
 
-    def ask() -> str:
-        answer = requests.send("inspect", "HEAD", stored.key, {}, timeout=target.request_timeout_seconds)
-        requests.parsed(answer, "inspect", stored.key)
-        return answer.headers.get("x-amz-server-side-encryption", "")
+    def fetch_algorithm() -> str:
+        response = requests.send("inspect", "HEAD", stored.key, {}, timeout=target.request_timeout_seconds)
+        requests.parsed(response, "inspect", stored.key)
+        return response.headers.get("x-amz-server-side-encryption", "")
 
-    found = call_with_retries(ask, target)
-    if found != wanted:
-        why = f"{wanted} encryption was requested, but the store reports {found or 'no encryption'}"
+    actual = call_with_retries(fetch_algorithm, target)
+    if actual != wanted:
+        why = f"{wanted} encryption was requested, but the store reports {actual or 'no encryption'}"
         hint = "use a store that supports encryption, or remove spec.backup.target.s3.sse"
         raise StorageError(requests.named("upload", stored.key), why, hint=hint)
 
@@ -314,13 +315,17 @@ ADAPTER = StoreAdapter(open_s3, _login_in_words)
 
 
 def named_region(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
-    """The region of the Secret, or else of the environment. Empty if neither has one."""
-    named = (credentials.get("region"), environment.get("AWS_REGION"), environment.get("AWS_DEFAULT_REGION"))
-    return next((region.strip() for region in named if region and region.strip()), "")
+    """Return the region from the credentials, else from the environment, else ""."""
+    candidates = (
+        credentials.get("region"),
+        environment.get("AWS_REGION"),
+        environment.get("AWS_DEFAULT_REGION"),
+    )
+    return next((region.strip() for region in candidates if region and region.strip()), "")
 
 
 class EitherRegion:
-    """Stands for `preferred`, or for `default` if the bucket responds only there. Asks at the first use."""
+    """Delegates to `preferred`, or to `default` if the bucket responds only there. Probes on first use."""
 
     def __init__(self, preferred: Store, default: Store) -> None:
         self.location = preferred.location
@@ -336,7 +341,10 @@ class EitherRegion:
 
 
 def _choose(preferred: Store, default: Store) -> Store:
-    """If neither responds, the one whose error tells more than that its region is wrong."""
+    """Return the store whose region the bucket accepts, trying `preferred` first.
+
+    If both fail, return `preferred`, unless its error merely reports the wrong region.
+    """
     error = _failure(preferred)
     if error is None:
         return preferred
@@ -344,7 +352,10 @@ def _choose(preferred: Store, default: Store) -> Store:
 
 
 def _failure(store: Store) -> StorageError | None:
-    """None if the bucket accepts the signature. Stores check the region before the rights."""
+    """List an empty folder, and return the error, or None if the bucket accepts the signature.
+
+    "Access denied" counts as accepted, because stores check the region before permissions.
+    """
     try:
         next(store.list_tiers(_PROBE), None)
     except StorageError as error:

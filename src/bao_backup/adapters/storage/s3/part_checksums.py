@@ -1,7 +1,7 @@
-"""Finds out whether a store verifies a part's CRC-64, so that the part needs no SHA-256 for its signature.
+"""Probes whether a store verifies a part's CRC-64, so that parts need no SHA-256 for their signature.
 
-Some stores accept the checksum and ignore it, and rclone even calls itself AmazonS3. So the store has to
-refuse a changed part first (docs/decisions/0013-checksums-of-the-stores.md).
+Some stores accept the checksum but ignore it, and rclone even identifies as AmazonS3. So the store must first
+reject a corrupted part (docs/decisions/0013-checksums-of-the-stores.md).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     # The library has these types only for type checkers.
     from obstore.store import ObjectStore, S3Config
 
-#: Smaller objects are hashed in less time than the probe takes. So much is held in memory to find out.
+#: Smaller objects are hashed in less time than the probe takes. This much is read ahead to find the size.
 LARGE = 8 * MIB
 #: The `Server` headers of stores that are known to complete an upload with such parts.
 SERVERS = frozenset({"AmazonS3", "MinIO", "VERSITYGW"})
@@ -30,7 +30,8 @@ TIMEOUT = 30.0
 
 _CHEAP: S3Config = {"checksum_algorithm": "CRC64NVME", "unsigned_payload": True}
 #: The usual check value of a CRC: that of these digits is 0xAE8B14860A799888.
-_RIGHT, _CHANGED = b"123456789", b"123456780"
+_RIGHT = b"123456789"
+_CHANGED = b"123456780"
 _PART = {"x-amz-checksum-crc64nvme": "rosUhgp5mIg=", PAYLOAD: UNSIGNED}
 _MISMATCHES = ("<Code>BadDigest</Code>", "<Code>XAmzContentChecksumMismatch</Code>")
 
@@ -42,7 +43,7 @@ def cheaper_client(
     key: str,
     source: ChunkSource,
 ) -> ObjectStore | None:
-    """A client that sends CRC-64 in place of SHA-256, for a large object and a store that verifies it.
+    """Return a client that sends CRC-64 instead of SHA-256, for a large object and a store that verifies it.
 
     Only for verified TLS: a CRC detects accidents, not attacks. Raises the errors of `source`.
     """
@@ -52,23 +53,26 @@ def cheaper_client(
 
 
 def verifies_crc(requests: S3Requests, key: str) -> bool:
-    """Whether the store takes an unsigned part with the right CRC-64, and refuses it with a changed byte.
+    """Return whether the store accepts an unsigned part with the right CRC-64, and rejects a corrupted one.
 
-    The upload is never completed, so nothing appears at `key`. After any failure the answer is no: the real
-    upload reports what is wrong with the store.
+    The upload is never completed, so nothing appears at `key`. Any failure returns False, and is left for the
+    real upload to report.
     """
     send = partial(requests.send, "upload", key=key, timeout=TIMEOUT)
     with suppress(StorageError):
         if send("HEAD", query={}).headers.get("server") not in SERVERS:
             return False
-        begun = send("POST", query={"uploads": ""}, headers={"x-amz-checksum-algorithm": "CRC64NVME"})
-        upload = {"uploadId": requests.parsed(begun, "upload", key).findtext("UploadId", "")}
-        if not upload["uploadId"]:
+        create_response = send(
+            "POST", query={"uploads": ""}, headers={"x-amz-checksum-algorithm": "CRC64NVME"}
+        )
+        upload_query = {"uploadId": requests.parsed(create_response, "upload", key).findtext("UploadId", "")}
+        if not upload_query["uploadId"]:
             return False  # without it, the requests below would write and delete the object
-        part = partial(send, "PUT", query={**upload, "partNumber": "1"}, headers=_PART)
+        send_part = partial(send, "PUT", query={**upload_query, "partNumber": "1"}, headers=_PART)
         try:
-            right, changed = part(body=_RIGHT), part(body=_CHANGED)
+            intact_response = send_part(body=_RIGHT)
+            corrupted_response = send_part(body=_CHANGED)
         finally:
-            send("DELETE", query=upload)  # if that fails, a later sweep aborts it
-        return right.status == 200 and any(code in changed.text for code in _MISMATCHES)
+            send("DELETE", query=upload_query)  # if that fails, a later sweep aborts it
+        return intact_response.status == 200 and any(code in corrupted_response.text for code in _MISMATCHES)
     return False

@@ -1,4 +1,4 @@
-"""A person's AWS profile, by botocore: its settings, and its keys by SSO, AssumeRole or a process."""
+"""Reads the user's AWS profile with botocore: its settings, and keys from SSO, AssumeRole or a process."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from botocore.session import Session
 from bao_backup.adapters.storage.s3.identity import REMEDY, IssuedKeys, Keys, Profile
 from bao_backup.core.errors.storage import StorageLoginError
 
-#: Keys of botocore are valid for at least this time. It renews them itself.
+#: Keys from botocore stay valid for at least this long, because it renews them itself.
 LIFE = timedelta(minutes=10)
 
 
 class ProfileSettings(NamedTuple):
-    """What a profile says about S3, unless a variable says otherwise."""
+    """A profile's S3 settings, with overrides from environment variables applied."""
 
     endpoint: str
     addressing_style: str
@@ -29,43 +29,46 @@ class ProfileSettings(NamedTuple):
 
 
 def read_profile(doing: str) -> ProfileSettings:
-    """The settings of the profile. Raises StorageLoginError."""
+    """Read the profile's S3 settings. Raises StorageLoginError."""
     with _reading(doing) as session:
-        get = session.get_config_variable
-        of_s3 = get("s3") or {}
+        get_setting = session.get_config_variable
+        s3_settings = get_setting("s3") or {}
         endpoint = None
-        if not get("ignore_configured_endpoint_urls"):
+        if not get_setting("ignore_configured_endpoint_urls"):
             endpoint = ConfiguredEndpointProvider(
                 session.full_config, session.get_scoped_config(), "s3"
             ).provide()
-        dual_stack = get("use_dualstack_endpoint") or of_s3.get("use_dualstack_endpoint")
+        dual_stack = get_setting("use_dualstack_endpoint") or s3_settings.get("use_dualstack_endpoint")
         variables = {
-            "AWS_DEFAULT_REGION": get("region") or "",
-            "AWS_CA_BUNDLE": os.path.expanduser(get("ca_bundle") or ""),
-            "AWS_USE_FIPS_ENDPOINT": str(get("use_fips_endpoint")),
+            "AWS_DEFAULT_REGION": get_setting("region") or "",
+            "AWS_CA_BUNDLE": os.path.expanduser(get_setting("ca_bundle") or ""),
+            "AWS_USE_FIPS_ENDPOINT": str(get_setting("use_fips_endpoint")),
             "AWS_USE_DUALSTACK_ENDPOINT": str(dual_stack),
         }
-        return ProfileSettings(endpoint or "", of_s3.get("addressing_style", ""), variables)
+        return ProfileSettings(endpoint or "", s3_settings.get("addressing_style", ""), variables)
 
 
 def read_region(doing: str) -> str:
-    """The region of the profile. Empty if it has none. Raises StorageLoginError."""
+    """Return the profile's region, or "" if it has none. Raises StorageLoginError."""
     with _reading(doing) as session:
         return str(session.get_config_variable("region") or "")
 
 
 def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) -> IssuedKeys:
-    """Valid keys. `send` carries the library's requests. Raises its errors, and StorageLoginError."""
+    """Fetch the profile's keys, assuming `identity.role` if it is set.
+
+    botocore sends its requests through `send`. Raises the errors of `send`, and StorageLoginError.
+    """
     with _reading(doing) as session:
         session.register("before-send", send)
     try:
         if identity.role:
-            order = {"RoleArn": identity.role, "RoleSessionName": "bao-backup"}
-            given = session.create_client("sts", identity.region).assume_role(**order)["Credentials"]
-            keys = Keys(given["AccessKeyId"], given["SecretAccessKey"], given["SessionToken"])
-            return IssuedKeys(keys, given["Expiration"].astimezone(UTC))
-        found = session.get_credentials()
-        frozen = found.get_frozen_credentials() if found is not None else None
+            request = {"RoleArn": identity.role, "RoleSessionName": "bao-backup"}
+            assumed = session.create_client("sts", identity.region).assume_role(**request)["Credentials"]
+            keys = Keys(assumed["AccessKeyId"], assumed["SecretAccessKey"], assumed["SessionToken"])
+            return IssuedKeys(keys, assumed["Expiration"].astimezone(UTC))
+        credentials = session.get_credentials()
+        frozen = credentials.get_frozen_credentials() if credentials is not None else None
     except ClientError as error:
         code = str(error.response.get("Error", {}).get("Code", ""))
         hint = "check that your profile is allowed to assume the role, and that its login is valid"
@@ -74,7 +77,7 @@ def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) ->
         why = "profiles from aws login require botocore[crt], which is not installed"
         hint = "run pip install 'botocore[crt]' or use aws configure export-credentials"
         raise StorageLoginError(doing, why, hint=hint) from None
-    except (BotoCoreError, OSError, ValueError) as error:  # the last two: of a `credential_process`
+    except (BotoCoreError, OSError, ValueError) as error:  # the last two come from a `credential_process`
         why = f"the profile returned no credentials ({type(error).__name__})"
         hint = "log in again: aws login, aws sso login, or aws configure"
         raise StorageLoginError(doing, why, hint=hint) from None
@@ -86,6 +89,7 @@ def fetch_profile(identity: Profile, doing: str, send: Callable[..., object]) ->
 
 @contextmanager
 def _reading(doing: str) -> Iterator[Session]:
+    """Yield a botocore session, turning errors in the profile into StorageLoginError."""
     session = Session()
     try:
         session.get_scoped_config()

@@ -1,4 +1,4 @@
-"""Sends our own requests to an S3 bucket, for what the storage library cannot do."""
+"""Sends signed requests to an S3 bucket, for operations that obstore does not support."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ from bao_backup.adapters.storage.s3.signature import SignableRequest, sign
 from bao_backup.core.errors.storage import StorageError
 from bao_backup.net.client import Client
 
-#: The XML namespace of requests. Answers are read without it.
+#: The XML namespace of requests. Responses are parsed without it.
 NAMESPACE = "http://s3.amazonaws.com/doc/2006-03-01/"
 _NO_STORE = "set the target's endpoint to the address of the store's S3 API"
-#: Seconds for which an idle connection is trusted. Later, a firewall may have dropped it without a word.
+#: How long an idle connection is reused. After that, a firewall may have silently dropped it.
 _IDLE = 2.0
 
 
@@ -60,7 +60,7 @@ class S3Requests:
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
     ) -> ET.Element:
-        """Send one request, and return its answer as XML without namespaces. It may be empty.
+        """Send one request, and return the response as XML without namespaces. It may be empty.
 
         Args:
             verb: the action, for errors.
@@ -69,19 +69,22 @@ class S3Requests:
             query: names and values, not escaped.
             timeout: seconds for each read and write.
             body: the body of the request.
-            headers: additional headers, by their names in lower case.
+            headers: additional headers, keyed by lowercase name.
 
         Raises StorageError types.
         """
-        answer = self.send(verb, method, key, query, timeout=timeout, body=body, headers=headers)
-        return self.parsed(answer, verb, key)
+        response = self.send(verb, method, key, query, timeout=timeout, body=body, headers=headers)
+        return self.parsed(response, verb, key)
 
     def named(self, verb: str, key: str) -> str:
-        """Name the operation and its object, for errors."""
+        """Format an operation and its object for errors."""
         return self._translator.named(verb, key)
 
     def parsed(self, answer: HttpAnswer, verb: str, key: str) -> ET.Element:
-        """The XML of an answer, without namespaces. Raises StorageError for a refusal, and for other data."""
+        """Parse an XML response without namespaces.
+
+        Raises StorageError for an error status or invalid XML.
+        """
         if answer.status >= 300:
             raise self._translator.answered(answer.status, answer.text, verb, key, answer.headers)
         try:
@@ -100,13 +103,18 @@ class S3Requests:
         body: bytes = b"",
         headers: Mapping[str, str] | None = None,
     ) -> HttpAnswer:
-        """Return the answer for every status. Raises StorageError if there is no answer."""
+        """Sign and send one request, and return the response whatever its status.
+
+        Raises StorageError if no response arrives.
+        """
         parts = urlsplit(self._bucket.url)
         path = parts.path + (f"/{_escape(key, '/')}" if key else "/")
-        arguments = "&".join(f"{_escape(name)}={_escape(query[name])}" for name in sorted(query))
-        url = f"{parts.scheme}://{parts.netloc}{path}?{arguments}"
-        signed = sign(self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region)
-        return ask(self._client, self.named(verb, key), method, url, signed, body or None, timeout)
+        query_string = "&".join(f"{_escape(name)}={_escape(query[name])}" for name in sorted(query))
+        url = f"{parts.scheme}://{parts.netloc}{path}?{query_string}"
+        signed_headers = sign(
+            self._keys(), SignableRequest(method, url, body, headers or {}), self._bucket.region
+        )
+        return ask(self._client, self.named(verb, key), method, url, signed_headers, body or None, timeout)
 
 
 def _escape(text: str, safe: str = "") -> str:

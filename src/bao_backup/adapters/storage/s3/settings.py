@@ -1,4 +1,4 @@
-"""AWS's settings beside the identity: the variables, and the rest of a profile whose keys are used."""
+"""Reads the AWS settings other than the identity (endpoint, region, CAs) from variables and the profile."""
 
 from __future__ import annotations
 
@@ -21,44 +21,44 @@ from bao_backup.user_input import LIST, read_text
 def with_settings(
     target: Target, credentials: Mapping[str, str], doing: str
 ) -> tuple[Target, Mapping[str, str]]:
-    """The target with its endpoint, and the variables with what the profile says in their place.
+    """Return the target and the environment, completed with the settings in AWS's variables and profile.
 
-    Raises ConfigurationError, and StorageLoginError for a profile that cannot be read.
+    The profile applies only if it also provides the identity. Raises ConfigurationError, and
+    StorageLoginError for an unreadable profile.
     """
     environment = os.environ
-    ignored = environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "").strip().lower() == "true"
-    names = () if ignored else ("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL")
-    named = next((url for name in names if (url := environment.get(name, "").strip())), "")
-    target = replace(target, endpoint=target.endpoint or named)
-    if not has_profile(environment) or not isinstance(
-        choose_identity(target, credentials, DEFAULT_REGION, environment, doing), Profile
-    ):
+    ignores_endpoints = environment.get("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "").strip().lower() == "true"
+    if not ignores_endpoints and not target.endpoint:
+        s3_endpoint = environment.get("AWS_ENDPOINT_URL_S3", "").strip()
+        target = replace(target, endpoint=s3_endpoint or environment.get("AWS_ENDPOINT_URL", "").strip())
+    if not has_profile(environment):
         return target, environment
-    from bao_backup.adapters.storage.s3.profile import read_profile  # noqa: PLC0415 - a person's
+    identity = choose_identity(target, credentials, DEFAULT_REGION, environment, doing)
+    if not isinstance(identity, Profile):
+        return target, environment
+    from bao_backup.adapters.storage.s3.profile import read_profile  # noqa: PLC0415 - it loads botocore
 
     profile = read_profile(doing)
-    by_path = profile.addressing_style == "path"
+    path_style = profile.addressing_style == "path"
     if not target.endpoint and profile.endpoint:
         split_endpoint(profile.endpoint, "endpoint_url of the AWS profile")
         target = replace(target, endpoint=profile.endpoint)
-        # As in AWS's tools: other stores rarely have a name for each bucket.
-        by_path |= profile.addressing_style != "virtual" and not is_amazon(
-            urlsplit(profile.endpoint).hostname or ""
-        )
-    return replace(target, use_path_style=target.use_path_style or by_path), {
-        **environment,
-        **profile.variables,
-    }
+        # As in AWS's tools: other stores rarely have a host name for each bucket.
+        host = urlsplit(profile.endpoint).hostname or ""
+        if profile.addressing_style != "virtual" and not is_amazon(host):
+            path_style = True
+    target = replace(target, use_path_style=target.use_path_style or path_style)
+    return target, {**environment, **profile.variables}
 
 
 def region_of_profile(target: Target, credentials: Mapping[str, str], doing: str) -> str:
-    """The region of a person's profile, also for other keys than its own. Empty if there is none."""
-    # Keys for another store than Amazon's have nothing to do with a profile that nobody has named.
-    keys = "accessKeyId" in credentials or "AWS_ACCESS_KEY_ID" in os.environ
-    foreign = keys and target.endpoint and not os.environ.get("AWS_PROFILE")
-    if foreign or not has_profile(os.environ):
+    """Return the region of the user's profile, even if other keys are used, or "" if there is none."""
+    # Keys for a custom endpoint are unrelated to a profile that was not selected explicitly.
+    has_static_keys = "accessKeyId" in credentials or "AWS_ACCESS_KEY_ID" in os.environ
+    is_profile_unrelated = has_static_keys and target.endpoint and not os.environ.get("AWS_PROFILE")
+    if is_profile_unrelated or not has_profile(os.environ):
         return ""
-    from bao_backup.adapters.storage.s3.profile import read_region  # noqa: PLC0415 - a person's
+    from bao_backup.adapters.storage.s3.profile import read_region  # noqa: PLC0415 - it loads botocore
 
     try:
         return read_region(doing)
@@ -69,12 +69,13 @@ def region_of_profile(target: Target, credentials: Mapping[str, str], doing: str
 
 
 def authorities_of(credentials: Mapping[str, str], environment: Mapping[str, str]) -> str:
-    """The private CAs in PEM: caCert beside the credentials, and those in AWS_CA_BUNDLE."""
-    found = checked_authorities(credentials.get("caCert", ""), "read caCert from the storage credentials")
-    file, systems = environment.get("AWS_CA_BUNDLE", "").strip(), ssl.get_default_verify_paths().cafile
+    """Return the private CA certificates in PEM: caCert from the credentials, and AWS_CA_BUNDLE."""
+    ca_cert = checked_authorities(credentials.get("caCert", ""), "read caCert from the storage credentials")
+    bundle_file = environment.get("AWS_CA_BUNDLE", "").strip()
+    system_file = ssl.get_default_verify_paths().cafile
     # The system's file is trusted anyway. Reading it twice would be slow.
-    if not file or (systems and os.path.realpath(file) == os.path.realpath(systems)):
-        return found
-    doing = f"read the CA bundle {file} (ca_bundle or AWS_CA_BUNDLE)"
-    bundle = checked_authorities(read_text(file, doing, limit=LIST) or " ", doing)
-    return "\n".join(part for part in (found, bundle) if part)
+    if not bundle_file or (system_file and os.path.realpath(bundle_file) == os.path.realpath(system_file)):
+        return ca_cert
+    doing = f"read the CA bundle {bundle_file} (ca_bundle or AWS_CA_BUNDLE)"
+    bundle = checked_authorities(read_text(bundle_file, doing, limit=LIST) or " ", doing)
+    return "\n".join(part for part in (ca_cert, bundle) if part)

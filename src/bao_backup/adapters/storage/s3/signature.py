@@ -1,7 +1,7 @@
 """Signs a request with AWS Signature Version 4.
 
 botocore signs, except for requests to a store with static keys: every backup sends one, and importing
-botocore would add a third to the CPU time of a small backup. A test holds both ways to the same result.
+botocore would add a third to the CPU time of a small backup. A test checks that both give the same result.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from urllib.parse import urlsplit
 from bao_backup.adapters.storage.s3.identity import Keys
 
 #: The header with the body's SHA-256, and the value with which a request leaves its body unsigned.
-PAYLOAD, UNSIGNED = "x-amz-content-sha256", "UNSIGNED-PAYLOAD"
+PAYLOAD = "x-amz-content-sha256"
+UNSIGNED = "UNSIGNED-PAYLOAD"
 
 
 class SignableRequest(NamedTuple):
@@ -29,7 +30,7 @@ class SignableRequest(NamedTuple):
 
 
 def sign(keys: Keys, request: SignableRequest, region: str, service: str = "s3") -> dict[str, str]:
-    """The headers of the signed request, by their names in lower case."""
+    """Sign a request, and return all of its headers, keyed by lowercase name."""
     request = request._replace(headers={"host": urlsplit(request.url).netloc, **request.headers})
     if service == "s3" and not keys.token:
         return without_library(keys, request, region, datetime.now(UTC))
@@ -37,7 +38,7 @@ def sign(keys: Keys, request: SignableRequest, region: str, service: str = "s3")
 
 
 def by_library(keys: Keys, request: SignableRequest, region: str, service: str) -> dict[str, str]:
-    """Sign by botocore."""
+    """Sign a request with botocore, and return its headers."""
     from botocore.auth import S3SigV4Auth, SigV4Auth  # noqa: PLC0415
     from botocore.awsrequest import AWSRequest  # noqa: PLC0415
     from botocore.credentials import ReadOnlyCredentials  # noqa: PLC0415
@@ -54,16 +55,21 @@ def by_library(keys: Keys, request: SignableRequest, region: str, service: str) 
 
 def without_library(keys: Keys, request: SignableRequest, region: str, moment: datetime) -> dict[str, str]:
     """Sign for S3 with static keys. Source: AWS IAM User Guide, "Create a signed AWS API request"."""
-    time, url = moment.strftime("%Y%m%dT%H%M%SZ"), urlsplit(request.url)
-    digest = request.headers.get(PAYLOAD) or hashlib.sha256(request.body).hexdigest()
-    headers = dict(sorted({"x-amz-date": time, PAYLOAD: digest, **request.headers}.items()))
-    names = ";".join(headers)
-    lines = "".join(f"{name}:{' '.join(value.split())}\n" for name, value in headers.items())
-    canonical = f"{request.method}\n{url.path}\n{url.query}\n{lines}\n{names}\n{digest}"
-    scope = f"{time[:8]}/{region}/s3/aws4_request"
-    hashed = hashlib.sha256(canonical.encode()).hexdigest()
-    key = f"AWS4{keys.secret}".encode()
-    for part in (*scope.split("/"), f"AWS4-HMAC-SHA256\n{time}\n{scope}\n{hashed}"):
-        key = hmac.digest(key, part.encode(), "sha256")
-    signature = f"Credential={keys.key}/{scope}, SignedHeaders={names}, Signature={key.hex()}"
-    return headers | {"authorization": f"AWS4-HMAC-SHA256 {signature}"}
+    timestamp = moment.strftime("%Y%m%dT%H%M%SZ")
+    url = urlsplit(request.url)
+    payload_hash = request.headers.get(PAYLOAD) or hashlib.sha256(request.body).hexdigest()
+    headers = dict(sorted({"x-amz-date": timestamp, PAYLOAD: payload_hash, **request.headers}.items()))
+    signed_headers = ";".join(headers)
+    canonical_headers = "".join(f"{name}:{' '.join(value.split())}\n" for name, value in headers.items())
+    canonical_request = (
+        f"{request.method}\n{url.path}\n{url.query}\n{canonical_headers}\n{signed_headers}\n{payload_hash}"
+    )
+    scope = f"{timestamp[:8]}/{region}/s3/aws4_request"
+    request_hash = hashlib.sha256(canonical_request.encode()).hexdigest()
+    string_to_sign = f"AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{request_hash}"
+    signing_key = f"AWS4{keys.secret}".encode()
+    for part in scope.split("/"):
+        signing_key = hmac.digest(signing_key, part.encode(), "sha256")
+    signature = hmac.digest(signing_key, string_to_sign.encode(), "sha256").hex()
+    authorization = f"Credential={keys.key}/{scope}, SignedHeaders={signed_headers}, Signature={signature}"
+    return headers | {"authorization": f"AWS4-HMAC-SHA256 {authorization}"}

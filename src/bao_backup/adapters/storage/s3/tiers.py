@@ -26,7 +26,7 @@ from bao_backup.core.storage.objects import Stored
 from bao_backup.core.storage.providers.s3 import S3
 
 _TIERING = "INTELLIGENT_TIERING"
-#: Intelligent-Tiering archives no younger object.
+#: Intelligent-Tiering never archives objects younger than this.
 _TIERING_AFTER = timedelta(days=90)
 #: How long a thawed object stays readable.
 _THAWED_DAYS = 7
@@ -36,7 +36,7 @@ _FIRST_BYTE = {"range": "bytes=0-0"}
 
 
 class S3Tiers:
-    """The tiers of one bucket. A target without an endpoint is at Amazon."""
+    """Handles the archive tiers and lifecycle exemptions of one bucket. No endpoint means Amazon S3."""
 
     def __init__(self, requests: S3Requests, target: Target, region: str) -> None:
         self._requests = requests
@@ -44,24 +44,34 @@ class S3Tiers:
         self._region = region
 
     def list(self, beginning: str) -> Iterator[Stored]:
-        """One LIST, and a request for each backup whose state the listing leaves open."""
+        """List objects with their `archived` flag, probing each backup whose state the listing omits."""
         return list_pages(partial(self._page, beginning), self._requests.named("list", beginning.rstrip("/")))
 
     def thaw_command(self, key: str) -> Sequence[str]:
-        """The command of the AWS CLI."""
+        """Return the AWS CLI command that thaws an object, or () if it is already thawing."""
         headers = self._head(key)
         if 'ongoing-request="true"' in headers.get("x-amz-restore", ""):
             return ()
-        # Intelligent-Tiering refuses a number of days: it moves the object back for good.
+        # Intelligent-Tiering rejects a number of days, because it restores the object permanently.
         request = "{}" if headers.get("x-amz-storage-class") == _TIERING else f"Days={_THAWED_DAYS}"
         endpoint = ("--endpoint-url", self._target.endpoint) if self._target.endpoint else ()
         return (
-            *("aws", "s3api", "restore-object", "--region", self._region, *endpoint),
-            *("--bucket", self._target.bucket, "--key", key, "--restore-request", request),
+            "aws",
+            "s3api",
+            "restore-object",
+            "--region",
+            self._region,
+            *endpoint,
+            "--bucket",
+            self._target.bucket,
+            "--key",
+            key,
+            "--restore-request",
+            request,
         )
 
     def exempt(self, key: str, until: datetime | None) -> bool:
-        """Change the tag that a rule may be limited to."""
+        """Implement `Store.exempt` by changing the tag that a lifecycle rule may filter on."""
         tags = self._ask("inspect", "GET", key, {"tagging": ""})
         if not retag(tags, until):
             return False
@@ -73,59 +83,69 @@ class S3Tiers:
         return True
 
     def _page(self, beginning: str, token: str) -> ListingPage:
-        query = page_query("", token) | ({"prefix": beginning} if beginning else {})
+        """Fetch one page of a listing and set `archived`, probing backups concurrently where needed."""
+        query = page_query("", token)
+        if beginning:
+            query["prefix"] = beginning
         headers = {} if self._target.endpoint else {"x-amz-optional-object-attributes": "RestoreStatus"}
-        answer = self._ask("list", "GET", "", query, headers)
-        page = read_page(answer)
+        root = self._ask("list", "GET", "", query, headers)
+        page = read_page(root)
         objects = list(page.objects)
-        unclear = []
-        for index, entry in enumerate(answer.iter("Contents")):
-            stored, storage_class = objects[index], entry.findtext("StorageClass")
+        probe_indexes = []
+        for index, entry in enumerate(root.iter("Contents")):
+            stored = objects[index]
+            storage_class = entry.findtext("StorageClass")
             if storage_class in S3.archive_classes:
                 thawed = entry.findtext("RestoreStatus/IsRestoreInProgress") == "false"
                 objects[index] = replace(stored, archived=not thawed)
-                ask = bool(self._target.endpoint)  # other stores do not list what can be read
+                needs_probe = bool(self._target.endpoint)  # only Amazon lists the restore status
             else:
-                ask = storage_class == _TIERING and datetime.now(UTC) - stored.modified >= _TIERING_AFTER
-            if ask and stored.key.endswith(BACKUP_SUFFIXES):
-                unclear.append(index)
-        if unclear:
+                needs_probe = (
+                    storage_class == _TIERING and datetime.now(UTC) - stored.modified >= _TIERING_AFTER
+                )
+            if needs_probe and stored.key.endswith(BACKUP_SUFFIXES):
+                probe_indexes.append(index)
+        if probe_indexes:
             from concurrent.futures import ThreadPoolExecutor  # noqa: PLC0415 - most runs start without it
 
             with ThreadPoolExecutor(_AT_ONCE) as pool:
-                looked = pool.map(self._looked_at, [objects[index] for index in unclear])
-                for index, stored in zip(unclear, looked, strict=True):
+                probed = pool.map(self._looked_at, [objects[index] for index in probe_indexes])
+                for index, stored in zip(probe_indexes, probed, strict=True):
                     objects[index] = stored
         return page._replace(objects=objects)
 
     def _looked_at(self, stored: Stored) -> Stored:
+        """Return `stored` with `archived` determined by a request for the object itself."""
         if stored.archived:
             return replace(stored, archived=not self._can_be_read(stored.key))
-        with suppress(ObjectNotFoundError, StorageDeniedError):  # the listing's answer stays
+        with suppress(ObjectNotFoundError, StorageDeniedError):  # keep the state from the listing
             headers = self._head(stored.key)
             thawed = 'ongoing-request="false"' in headers.get("x-amz-restore", "")
             return replace(stored, archived="x-amz-archive-status" in headers and not thawed)
         return stored
 
     def _can_be_read(self, key: str) -> bool:
-        """Ask for one byte. No header tells it: some stores serve a class named GLACIER at once."""
+        """Return whether the object's first byte can be read.
+
+        No header reveals this: some stores serve a class named GLACIER immediately.
+        """
         timeout = self._target.request_timeout_seconds
 
         def attempt() -> bool:
-            answer = self._requests.send("read", "GET", key, {}, timeout=timeout, headers=_FIRST_BYTE)
-            if answer.status == 429 or answer.status >= 500:
-                self._requests.parsed(answer, "read", key)  # raises
-            return answer.status < 300
+            response = self._requests.send("read", "GET", key, {}, timeout=timeout, headers=_FIRST_BYTE)
+            if response.status == 429 or response.status >= 500:
+                self._requests.parsed(response, "read", key)  # raises
+            return response.status < 300
 
         return call_with_retries(attempt, self._target)
 
     def _head(self, key: str) -> Mapping[str, str]:
         def attempt() -> Mapping[str, str]:
-            answer = self._requests.send(
+            response = self._requests.send(
                 "inspect", "HEAD", key, {}, timeout=self._target.request_timeout_seconds
             )
-            self._requests.parsed(answer, "inspect", key)
-            return answer.headers
+            self._requests.parsed(response, "inspect", key)
+            return response.headers
 
         return call_with_retries(attempt, self._target)
 

@@ -1,4 +1,4 @@
-"""Gets temporary keys for S3 by botocore, from the one source that `identity` has chosen."""
+"""Fetches temporary S3 keys with botocore, from the source that `identity` has chosen."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ from bao_backup.core.errors.storage import (
     StorageUnreachableError,
 )
 
-#: Seconds before the machine's service is asked again. Everybody who forgot the keys waits for them.
+#: Seconds before the metadata service is retried. Kept short: anyone who forgot to set keys waits for it.
 INSTANCE_PAUSES = (0.5,)
 
 _CODE = re.compile(r"<Code>([A-Za-z.]{1,64})</Code>")
@@ -59,8 +59,8 @@ _REGION = re.compile(r"[a-z0-9-]{1,32}")
 #: The agent of EKS quotes the error of its service like this.
 _EXCEPTION = re.compile(r"\b([A-Z][A-Za-z]{1,60}Exception)\b")
 _INSTANCE_REMEDY = f"{REMEDY}; in a container, the instance's metadata hop limit must be 2"
-#: What AWS's variables must not change. `CredentialCache` retries, and compatible stores have other limits
-#: for names than Amazon.
+#: Fixed settings that AWS's variables must not override. `CredentialCache` does the retries, and compatible
+#: stores validate names differently from Amazon.
 _CLIENT = Config(
     signature_version=UNSIGNED,
     retries={"total_max_attempts": 1, "mode": "standard"},
@@ -69,7 +69,7 @@ _CLIENT = Config(
     use_fips_endpoint=False,
     use_dualstack_endpoint=False,
 )
-#: A session is not safe for several threads.
+#: A botocore session is not thread-safe.
 _SESSION_LOCK = Lock()
 
 
@@ -80,15 +80,15 @@ class _Claims(msgspec.Struct):
 
 
 class _Http:
-    """A transport as botocore's HTTP session."""
+    """Adapts a `Transport` to botocore's HTTP session interface."""
 
     def __init__(self, transport: Transport) -> None:
         self._transport = transport
 
     def send(self, request: AWSPreparedRequest, **_event: object) -> AWSResponse:
-        answer = self._transport.send(request.method, request.url, request.headers, request.body)
-        body = SimpleNamespace(stream=lambda: [answer.body])
-        return AWSResponse(request.url, answer.status, answer.headers, body)
+        response = self._transport.send(request.method, request.url, request.headers, request.body)
+        body = SimpleNamespace(stream=lambda: [response.body])
+        return AWSResponse(request.url, response.status, response.headers, body)
 
 
 def fetch(
@@ -112,15 +112,16 @@ def fetch(
 
 def _by_profile(identity: Profile, asking: RequestContext) -> IssuedKeys:
     doing = f"{asking.doing} with {identity.in_words}"
-    authorities = authorities_of({}, read_profile(doing).variables)
+    ca_certificates = authorities_of({}, read_profile(doing).variables)
 
-    def trust() -> ssl.SSLContext:
-        context = asking.context()
-        if authorities:
-            context.load_verify_locations(cadata=authorities)
-        return context
+    def profile_tls_context() -> ssl.SSLContext:
+        tls_context = asking.context()
+        if ca_certificates:
+            tls_context.load_verify_locations(cadata=ca_certificates)
+        return tls_context
 
-    return fetch_profile(identity, doing, _Http(Transport(asking._replace(context=trust), doing)).send)
+    transport = Transport(asking._replace(context=profile_tls_context), doing)
+    return fetch_profile(identity, doing, _Http(transport).send)
 
 
 def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys:
@@ -135,10 +136,10 @@ def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys
                 "sts", "us-east-1", endpoint_url=identity.service.url, verify=True, config=_CLIENT
             )
         client.meta.events.register("before-send", _Http(transport).send)
-        given = client.assume_role_with_web_identity(
+        credentials = client.assume_role_with_web_identity(
             RoleArn=identity.role, RoleSessionName=identity.session, WebIdentityToken=token
         )["Credentials"]
-        return _issued(given, "AccessKeyId", "SecretAccessKey", "SessionToken", "Expiration")
+        return _issued(credentials, "AccessKeyId", "SecretAccessKey", "SessionToken", "Expiration")
 
     try:
         return transport.run(assume, partial(_role_refused, transport, token), "keys")
@@ -148,25 +149,25 @@ def by_web_identity(identity: WebIdentity, asking: RequestContext) -> IssuedKeys
 
 
 def by_container(identity: ContainerIdentity, asking: RequestContext) -> IssuedKeys:
-    """The keys of this container (Amazon ECS, EKS Pod Identity)."""
+    """Fetch this container's keys from its credential agent (Amazon ECS, EKS Pod Identity)."""
     token = read_token(identity.token_file, asking) if identity.token_file else identity.token
     doing = f"{asking.doing} with the container credentials from {identity.url.partition('?')[0]}"
     transport = Transport(asking, doing, nearby=True)
 
-    def ask_agent() -> IssuedKeys:
+    def query_agent() -> IssuedKeys:
         agent = ContainerMetadataFetcher(_Http(transport), asking.wait)
-        given = agent.retrieve_full_uri(identity.url, {"Authorization": token} if token else None)
-        return _issued(given, "AccessKeyId", "SecretAccessKey", "Token", "Expiration")
+        credentials = agent.retrieve_full_uri(identity.url, {"Authorization": token} if token else None)
+        return _issued(credentials, "AccessKeyId", "SecretAccessKey", "Token", "Expiration")
 
-    def refusal(answer: HttpAnswer) -> StorageError:
-        match = _EXCEPTION.search(answer.text)
-        row = find_row(POD_IDENTITY, match.group(1) if match else "", answer.text)
-        # The answer is not shown: it may contain a token.
-        bare = answer._replace(body=b"")
-        return refused(row, POD_ROLE, bare, row.code if row else "", doing, asking.translator)
+    def to_error(response: HttpAnswer) -> StorageError:
+        match = _EXCEPTION.search(response.text)
+        row = find_row(POD_IDENTITY, match.group(1) if match else "", response.text)
+        # The body is omitted: it may contain a token.
+        without_body = response._replace(body=b"")
+        return refused(row, POD_ROLE, without_body, row.code if row else "", doing, asking.translator)
 
     try:
-        return transport.run(ask_agent, refusal, "keys")
+        return transport.run(query_agent, to_error, "keys")
     except StorageUnreachableError as error:
         hint = (
             "check that the credential agent (eks-pod-identity-agent or the ECS agent) is running and "
@@ -176,27 +177,28 @@ def by_container(identity: ContainerIdentity, asking: RequestContext) -> IssuedK
 
 
 def by_instance(identity: InstanceIdentity, asking: RequestContext) -> IssuedKeys:
-    """The keys of this machine's role. Raises StorageLoginError if there is no such service or no role."""
+    """Fetch the keys of this instance's role. Raises StorageLoginError without a metadata service or role."""
     doing = f"{asking.doing} with the instance credentials from {identity.url}"
     transport = Transport(asking, doing, nearby=True, pauses=INSTANCE_PAUSES)
 
-    def ask_machine() -> IssuedKeys:
-        given = _metadata(InstanceMetadataFetcher, identity.url, transport).retrieve_iam_role_credentials()
-        if not given and transport.answer and (code := _INSTANCE_CODE.search(transport.answer.text)):
+    def query_metadata() -> IssuedKeys:
+        fetcher = _metadata(InstanceMetadataFetcher, identity.url, transport)
+        credentials = fetcher.retrieve_iam_role_credentials()
+        if not credentials and transport.answer and (code := _INSTANCE_CODE.search(transport.answer.text)):
             why = f"the machine's role returned no credentials ({code[1]})"
             raise StorageLoginError(doing, why, hint="check the role's trust policy")
-        return _issued(given, "access_key", "secret_key", "token", "expiry_time")
+        return _issued(credentials, "access_key", "secret_key", "token", "expiry_time")
 
-    return of_machine(transport, ask_machine, partial(_machine_refused, doing), "keys", _INSTANCE_REMEDY)
+    return of_machine(transport, query_metadata, partial(_machine_refused, doing), "keys", _INSTANCE_REMEDY)
 
 
 def instance_region(url: str, asking: RequestContext) -> str:
-    """The region of this machine, from its metadata service. Raises StorageError."""
+    """Fetch this instance's region from its metadata service. Raises StorageError."""
     doing = f"{asking.doing} in the instance's region from {url}"
     transport = Transport(asking, doing, nearby=True, pauses=INSTANCE_PAUSES)
     fetcher = _metadata(InstanceMetadataRegionFetcher, url, transport)
-    refusal = partial(_machine_refused, doing)
-    region = of_machine(transport, fetcher.retrieve_region, refusal, "region", _INSTANCE_REMEDY)
+    to_error = partial(_machine_refused, doing)
+    region = of_machine(transport, fetcher.retrieve_region, to_error, "region", _INSTANCE_REMEDY)
     if not isinstance(region, str) or not _REGION.fullmatch(region):
         raise StorageLoginError(doing, "the response is not a region name", hint="set AWS_REGION")
     return region
@@ -204,14 +206,16 @@ def instance_region(url: str, asking: RequestContext) -> str:
 
 @cache
 def _session() -> Session:
-    """A session that reads no profile. It is kept because it loads large tables."""
-    nowhere, off = (None, None, os.devnull, None), (None, None, None, None)
-    files = dict.fromkeys(("config_file", "credentials_file"), nowhere)
-    return Session(files | dict.fromkeys(("profile", "data_path", "csm_enabled"), off))
+    """Return a botocore session that reads no profile. It is cached because it loads large tables."""
+    # Each tuple is (config file key, environment variable, default, converter).
+    empty_file = (None, None, os.devnull, None)
+    unset = (None, None, None, None)
+    files = dict.fromkeys(("config_file", "credentials_file"), empty_file)
+    return Session(files | dict.fromkeys(("profile", "data_path", "csm_enabled"), unset))
 
 
 def _metadata(kind: Any, url: str, transport: Transport) -> Any:
-    """A client of the metadata service, for its version 2 alone."""
+    """Create a botocore metadata fetcher that uses `transport`, and only IMDSv2."""
     config = {
         "ec2_metadata_v1_disabled": True,
         # botocore adds up to 600 s to this, and postpones an expiry that is nearer than the sum.
@@ -241,21 +245,23 @@ def _role_refused(transport: Transport, token: str, answer: HttpAnswer) -> Stora
 
 
 def _has_expired(token: str) -> bool:
-    """Whether a token has expired. Only known for JSON web tokens (RFC 7519)."""
-    body = token.split(".")[1] if token.count(".") == 2 else ""
+    """Return whether a JWT (RFC 7519) has expired. False for any other kind of token."""
+    payload = token.split(".")[1] if token.count(".") == 2 else ""
     try:
-        claims = msgspec.json.decode(urlsafe_b64decode(body + "=" * (-len(body) % 4)), type=_Claims)
+        claims = msgspec.json.decode(urlsafe_b64decode(payload + "=" * (-len(payload) % 4)), type=_Claims)
     except (ValueError, msgspec.MsgspecError):
         return False
     return claims.exp is not None and claims.exp < datetime.now(UTC).timestamp()
 
 
 def _issued(given: Mapping[str, Any], key: str, secret: str, token: str, end: str) -> IssuedKeys:
-    """The keys in botocore's result, by the names of its fields. Raises KeyError or ValueError."""
+    """Extract the keys from a botocore result, given its field names. Raises KeyError or ValueError."""
     keys = Keys(given[key].strip(), given[secret].strip(), (given.get(token) or "").strip() or None)
     if not keys.key or not keys.secret:
         raise ValueError("no keys")
     expires = given.get(end) or None
-    if expires is not None and not isinstance(expires, datetime):
+    if expires is None:
+        return IssuedKeys(keys, None)
+    if not isinstance(expires, datetime):
         expires = parse_timestamp(expires)
-    return IssuedKeys(keys, expires and expires.replace(tzinfo=expires.tzinfo or UTC).astimezone(UTC))
+    return IssuedKeys(keys, expires.replace(tzinfo=expires.tzinfo or UTC).astimezone(UTC))

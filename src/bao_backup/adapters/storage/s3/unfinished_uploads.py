@@ -21,7 +21,7 @@ from bao_backup.core.catalog.names import backup_key_of_receipt, parse_key
 from bao_backup.core.documents.target import Target
 from bao_backup.core.errors.storage import StorageError
 
-#: Seconds for a request, and for its retries. They are few, so that a sweep does not delay a backup for long.
+#: Seconds for a request, and for its retries. Kept short so that a sweep does not delay a backup for long.
 TIMEOUT = 10
 #: Seconds between two checks of an upload that seems abandoned.
 SECOND_LOOK = 1.0
@@ -37,7 +37,7 @@ _PART_MARKERS = {"part-number-marker": "NextPartNumberMarker"}
 class _Upload(NamedTuple):
     key: str
     id: str
-    #: None: the store gives no time.
+    #: None if the store reports no valid time.
     begun: datetime | None
 
 
@@ -58,42 +58,49 @@ class UnfinishedUploads:
     def sweep(self, prefix: str, dead_after: float) -> int:
         """Abort abandoned uploads of backups and receipts directly in `prefix`, and return their number.
 
-        Other uploads belong to other programs, and stay. The age is measured with this machine's clock. It is
-        right within 15 minutes, because the store refuses other signatures. An upload that changes between
-        two checks is never aborted.
+        Other uploads belong to other programs, and are left alone. Age is measured by the local clock, which
+        is accurate to 15 minutes or the store would reject our signatures. An upload that changes between two
+        checks is never aborted.
 
-        Raises StorageError. Abandoned uploads that were found before are still aborted.
+        Raises StorageError if the listing fails, after aborting the abandoned uploads found until then.
         """
-        uploads, error = self._list()
-        limit = datetime.now(UTC) - timedelta(seconds=dead_after)
-        seen = [(upload, self._parts(upload)) for upload in uploads if _may_be_dead(upload, prefix, limit)]
-        dead = [(upload, parts) for upload, parts in seen if _latest(parts) < limit]
-        if dead:
+        uploads, listing_error = self._list()
+        cutoff = datetime.now(UTC) - timedelta(seconds=dead_after)
+        candidates = [
+            (upload, self._parts(upload)) for upload in uploads if _may_be_dead(upload, prefix, cutoff)
+        ]
+        abandoned = [(upload, parts) for upload, parts in candidates if _latest(parts) < cutoff]
+        if abandoned:
             self._wait(SECOND_LOOK)
-        swept = sum(self._abort(upload) for upload, parts in dead if self._parts(upload) == parts)
-        if error is not None:
-            raise error
+        swept = 0
+        for upload, parts in abandoned:
+            if self._parts(upload) == parts and self._abort(upload):
+                swept += 1
+        if listing_error is not None:
+            raise listing_error
         return swept
 
     def _list(self) -> tuple[list[_Upload], StorageError | None]:
-        """All uploads of the bucket, and the error that ended the listing early.
+        """Return the bucket's unfinished uploads, and the error that cut the listing short, if any.
 
         The whole bucket is listed, because MinIO returns no uploads for a folder.
         """
-        found: list[_Upload] = []
+        uploads: list[_Upload] = []
         try:
             for page in self._pages("", {"uploads": ""}, _MARKERS):
-                for each in page.iter("Upload"):
-                    begun = _time(each.findtext("Initiated", ""))
-                    found.append(_Upload(each.findtext("Key", ""), each.findtext("UploadId", ""), begun))
+                for element in page.iter("Upload"):
+                    initiated = _time(element.findtext("Initiated", ""))
+                    uploads.append(
+                        _Upload(element.findtext("Key", ""), element.findtext("UploadId", ""), initiated)
+                    )
         except StorageError as error:
-            if not found:
+            if not uploads:
                 raise
-            return found, error
-        return found, None
+            return uploads, error
+        return uploads, None
 
     def _parts(self, upload: _Upload) -> _Parts:
-        """The present parts of an upload. Empty if the upload does not exist any more."""
+        """List the current parts of an upload. Empty if the upload no longer exists."""
         names = ("PartNumber", "ETag", "Size", "LastModified")
         pages = self._pages(upload.key, {"uploadId": upload.id}, _PART_MARKERS)
         return tuple(
@@ -104,43 +111,43 @@ class UnfinishedUploads:
         return self._request("DELETE", upload.key, {"uploadId": upload.id}) is not None
 
     def _pages(self, key: str, query: Mapping[str, str], markers: Mapping[str, str]) -> Iterator[ET.Element]:
-        """The pages of a listing. `markers` maps each parameter to the element with its next value.
+        """Yield the pages of a listing. `markers` maps each parameter to the element with its next value.
 
         Raises StorageError if a page repeats, so that the listing would never end.
         """
-        seen: set[tuple[str, ...]] = set()
-        place: tuple[str, ...] = ()
+        seen_positions: set[tuple[str, ...]] = set()
+        position: tuple[str, ...] = ()
         while True:
-            page = self._request("GET", key, {**query, **dict(zip(markers, place, strict=False))})
+            page = self._request("GET", key, {**query, **dict(zip(markers, position, strict=False))})
             if page is None:
                 return
             yield page
             if page.findtext("IsTruncated", "").lower() != "true":
                 return
-            place = tuple(page.findtext(name, "") for name in markers.values())
-            if place in seen or not any(place):
+            position = tuple(page.findtext(name, "") for name in markers.values())
+            if position in seen_positions or not any(position):
                 why = "the store keeps returning the same page of unfinished uploads"
                 hint = "add a lifecycle rule that removes unfinished uploads from the bucket"
                 raise StorageError(self._requests.named("clean up", key), why, hint=hint)
-            seen.add(place)
+            seen_positions.add(position)
 
     def _request(self, method: str, key: str, query: Mapping[str, str]) -> ET.Element | None:
         """Send a request. Returns None if the upload `key` does not exist any more.
 
-        Some stores also give this answer for a bucket without uploads.
+        Some stores also return NoSuchUpload for a bucket without uploads.
         """
 
         def attempt() -> ET.Element | None:
-            answer = self._requests.send("clean up", method, key, query, timeout=TIMEOUT)
-            if answer.status == 404 and (key or "<Code>NoSuchUpload</Code>" in answer.text):
+            response = self._requests.send("clean up", method, key, query, timeout=TIMEOUT)
+            if response.status == 404 and (key or "<Code>NoSuchUpload</Code>" in response.text):
                 return None
-            return self._requests.parsed(answer, "clean up", key)
+            return self._requests.parsed(response, "clean up", key)
 
         return call_with_retries(attempt, self._target)
 
 
 def _may_be_dead(upload: _Upload, prefix: str, limit: datetime) -> bool:
-    """Whether it is ours and began before `limit`, by the store's time and by its name."""
+    """Return whether an upload is ours and started before `cutoff`, at a time plausible for its key."""
     name = parse_key(backup_key_of_receipt(upload.key) or upload.key, prefix)
     if name is None or upload.begun is None or upload.begun >= limit:
         return False
@@ -148,7 +155,7 @@ def _may_be_dead(upload: _Upload, prefix: str, limit: datetime) -> bool:
 
 
 def _latest(parts: _Parts) -> datetime:
-    """The time of the last part. An unreadable time counts as now."""
+    """Return when the newest part was uploaded. An invalid time counts as newer than any other."""
     times = [_time(part[-1]) or datetime.max.replace(tzinfo=UTC) for part in parts]
     return max(times, default=datetime.min.replace(tzinfo=UTC))
 

@@ -1,7 +1,7 @@
-"""The providers of storage: one record for each, and the one list of them.
+"""The storage providers, each described by a `ProviderFacts` record.
 
-Code that depends on a target's provider reads its record, and compares no names. CONTRIBUTING.md has the
-recipe for a new provider. Start with `facts`.
+Code that depends on a target's provider reads that record instead of comparing names. CONTRIBUTING.md
+explains how to add a provider. Start with `facts`.
 """
 
 from __future__ import annotations

@@ -7,39 +7,40 @@ from typing import NamedTuple
 
 
 class StoreTraits(NamedTuple):
-    """The abilities of a store beyond the port."""
+    """The behaviour of a store that the `Store` port leaves open."""
 
-    #: Two simultaneous `create` of one key: exactly one succeeds.
+    #: Whether exactly one of two concurrent `create` calls for a key succeeds.
     exclusive_create: bool = True
-    #: `sweep` finds what killed uploads left; otherwise the store removes it by itself.
+    #: Whether `sweep` finds abandoned uploads. Otherwise the store removes them itself.
     sweeps: bool = True
-    #: Uploads go in parts of `part_size`, `concurrency` at once.
+    #: Whether uploads are split into parts of `part_size`, with up to `concurrency` in flight.
     parts: bool = False
-    #: The data of an aborted upload is removed at once; otherwise the store removes it later, invisibly.
+    #: Whether an aborted upload's data is removed immediately. Otherwise it is invisible until the store
+    #: removes it.
     aborts: bool = True
-    #: Keys that match this regular expression are refused, because the store would change them.
+    #: Keys that match this regular expression are rejected, because the store would alter them.
     refuses: str = ""
 
 
 class ProviderFacts(NamedTuple):
-    """One provider."""
+    """The static description of a storage provider."""
 
-    #: The scheme of a target's URL, and the URL's form for people.
+    #: The scheme of a target's URL, and the URL's syntax as shown to users.
     scheme: str
     url: str
     #: Option of a target's URL -> the field of `spec.backup.target` that it sets.
     url_options: Mapping[str, str]
     #: Fields of a target that no other provider has.
     own_fields: tuple[str, ...]
-    #: Fields of a target that say where its backups are.
+    #: Fields of a target that determine where its backups are.
     place: tuple[str, ...] = ("endpoint", "bucket")
-    #: Fields of a target that it lacks, with the reason.
+    #: Fields of a target that the provider does not support, with the reason.
     lacks: Mapping[str, str] = {}
-    #: Storage classes whose objects cannot be read at once.
+    #: Storage classes whose objects must be thawed before they can be read.
     archive_classes: frozenset[str] = frozenset()
     #: Name of a credential -> its spellings, in a Secret and in the environment.
     credentials: Mapping[str, tuple[str, ...]] = {}
-    #: The credentials that people have for a store of their own; `init` asks for them.
+    #: The static credentials that `init` prompts for.
     personal_keys: tuple[str, ...] = ()
     #: Patterns of the variables that configure the cloud's identities. Documents may set them for runs.
     variables: tuple[str, ...] = ()
@@ -49,6 +50,6 @@ class ProviderFacts(NamedTuple):
     login_method: str = ""
     #: Annotations of a ServiceAccount by which the cloud gives its pods an identity.
     identity_annotations: tuple[str, ...] = ()
-    #: Whether backups go over the network into a bucket; else into a folder.
+    #: Whether backups go over the network into a bucket, rather than into a folder.
     remote: bool = True
     traits: StoreTraits = StoreTraits()

@@ -1,4 +1,4 @@
-"""Amazon S3, and stores that speak its API."""
+"""Amazon S3 and S3-compatible stores."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ S3 = ProviderFacts(
     },
     personal_keys=("accessKeyId", "secretAccessKey"),
     variables=("AWS_*",),
-    # The instance's own service, and the agent of EKS Pod Identity; both with their IPv6 addresses.
+    # The instance metadata service and the EKS Pod Identity agent, over IPv4 and IPv6.
     metadata_services=(
         ("169.254.169.254", 80),
         ("169.254.170.23", 80),
