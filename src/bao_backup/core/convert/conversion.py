@@ -23,41 +23,45 @@ NO_TIMEOUT = "the timeout of a backup is spec.backup.activeDeadlineSeconds, 4 ho
 UNKNOWN = "bao-backup has no such setting"
 OF_THE_POD = "it configures the agent's pod; add what runs need to spec.backup.jobTemplate"
 
-#: Stands for a value that is not known. No bucket, path or URL has this form, so the document is refused
-#: until somebody has filled it in.
+#: The placeholder for an unknown value. It is no valid bucket, path or URL, so the document is rejected until
+#: the user fills it in.
 FILL_IN = "<FILL IN>"
-ADDRESSES, AUTH, SCHEDULE = "spec.connection.addresses", "spec.backup.auth", "spec.backup.schedule"
-TARGET, RETENTION = "spec.backup.target", "spec.backup.retention"
+ADDRESSES = "spec.connection.addresses"
+AUTH = "spec.backup.auth"
+SCHEDULE = "spec.backup.schedule"
+TARGET = "spec.backup.target"
+RETENTION = "spec.backup.retention"
 
-_VARIABLE, _FILE = "env://", "file://"
-#: What envsubst, Helm, Ansible or a plugin of Argo CD replaced.
+_VARIABLE = "env://"
+_FILE = "file://"
+#: Template expressions of envsubst, Helm, Ansible or an Argo CD plugin.
 _TEMPLATE = re.compile(r"\$\{.*\}|^\$[A-Z_]+$|\{\{.*\}\}|<path:.*>")
 
 
 class SecretValue(NamedTuple):
-    """Where the value of a secret is. Only one field is set. None is set: somebody must fill it in."""
+    """A secret's value, or where to find it. At most one field is set; with none, the user must supply it."""
 
     text: str = ""
     #: The environment variable that has it.
     variable: str = ""
     #: The file that has it, relative to the old configuration.
     file: str = ""
-    #: A place that only a person can read, such as "the key id of the Secret store".
+    #: A location that the user must look up, such as "the key id of the Secret store".
     source: str = ""
 
 
 class Mark(NamedTuple):
-    """A note, and the line of the documents that it concerns."""
+    """A note for the user, and the document field that it refers to."""
 
     message: str
     #: Empty: the whole file.
     field: str
-    #: The number of the document. None: each.
+    #: The index of the document. None: all documents.
     document: int | None
 
 
 def secret_value(text: str) -> SecretValue:
-    """Read a secret's setting. "env://NAME" and "file://PATH" name the place of the value."""
+    """Parse a secret setting: a literal, a template, or an "env://NAME" or "file://PATH" reference."""
     if text.startswith(_VARIABLE):
         return SecretValue(variable=text.removeprefix(_VARIABLE))
     if text.startswith(_FILE):
@@ -68,56 +72,56 @@ def secret_value(text: str) -> SecretValue:
 
 
 def every(seconds: int) -> str:
-    """The schedule with this period."""
+    """Return the `@every` schedule for an interval."""
     return f"@every {format_duration(timedelta(seconds=seconds))}"
 
 
 @dataclass
 class Conversion:
-    """Documents, the secrets that they name, and notes for the person."""
+    """The converted documents, the Secrets that they reference, and notes for the user."""
 
-    #: The servers that the person named, and those in the person's shell.
+    #: The server addresses from --address, and those from the user's shell.
     addresses: tuple[str, ...] = ()
     shell: tuple[str, ...] = ()
     documents: list[dict[str, Any]] = field(default_factory=list)
     #: Name of the Secret -> key -> value.
     secrets: dict[str, dict[str, SecretValue]] = field(default_factory=dict)
     marks: list[Mark] = field(default_factory=list)
-    #: Whether a document is invalid until a person completes it.
+    #: Whether a document is invalid until the user completes it.
     incomplete: bool = False
 
     @property
     def notes(self) -> list[str]:
-        """Each message once: "snapshots.nameSuffix: not carried over: ..."."""
-        return list(dict.fromkeys(mark.message for mark in self.marks))
+        """The distinct messages, such as "snapshots.nameSuffix: not carried over: ..."."""
+        return list(dict.fromkeys(note.message for note in self.marks))
 
     def note(self, message: str, field: str = "", document: int | None = None) -> None:
-        """Add a note for people, which also marks the line of this field.
+        """Add a note for the user, attached to `field`.
 
         Documents differ in their targets, so a note on the target is for the one that is added next.
         """
         if document is None and field.startswith(TARGET):
             document = len(self.documents)
-        mark = Mark(message, field, document)
-        if mark not in self.marks:
-            self.marks.append(mark)
+        note = Mark(message, field, document)
+        if note not in self.marks:
+            self.marks.append(note)
 
     def fill_in(self, why: str, field: str) -> str:
-        """The placeholder for a field, with a note."""
+        """Note that the user must fill in `field`, and return the placeholder for it."""
         self.incomplete = True
         self.note(f"{why}; fill in {field}", field)
         return FILL_IN
 
     def mark_invalid(self, document: int, problems: Iterable[Problem]) -> None:
-        """Add a note for each problem of a document, but for placeholders: they have one."""
+        """Add a note for each validation problem of a document, except placeholders, which have one."""
         self.incomplete = True
-        known = {
-            mark.field
-            for mark in self.marks
-            if "; fill in " in mark.message and mark.document in (None, document)
+        placeholder_fields = {
+            note.field
+            for note in self.marks
+            if "; fill in " in note.message and note.document in (None, document)
         }
         for problem in problems:
-            if known.isdisjoint((problem.path, problem.path.partition("[")[0])):
+            if placeholder_fields.isdisjoint((problem.path, problem.path.partition("[")[0])):
                 self.note(f"{problem.path}: {problem.expected}", problem.path, document)
 
     def drop(self, settings: Settings, *names: str, why: str, field: str = "") -> None:
@@ -127,16 +131,16 @@ class Conversion:
                 self.note(f"{settings.place(name)}: not carried over: {why}", field)
 
     def drop_unread(self, settings: Settings) -> None:
-        """Add a note for each setting that was wrong, or not read."""
+        """Add a note for each setting that is invalid or was never read."""
         for message in settings.wrong():
             self.note(message)
-        for place in settings.unread():
-            self.note(f"{place}: not carried over: {UNKNOWN}")
+        for path in settings.unread():
+            self.note(f"{path}: not carried over: {UNKNOWN}")
 
     def plain(self, settings: Settings, name: str, field: str, *, needed: bool = False) -> str:
-        """A text that is not secret.
+        """Return the literal value of a non-secret setting.
 
-        If it only names a variable or a file, there is a note, and the text is empty, or FILL_IN if `needed`.
+        If it refers to a variable, a file or a template, add a note and return "", or FILL_IN if `required`.
         """
         text = settings.text(name)
         if not (text.startswith((_VARIABLE, _FILE)) or _TEMPLATE.search(text)):
@@ -149,7 +153,7 @@ class Conversion:
         return ""
 
     def servers(self, named: tuple[str, ...], default: str = "") -> tuple[str, ...]:
-        """The servers: those of --address, else of the configuration, else of the shell, else the default."""
+        """Return the server addresses from --address, the configuration, the shell or `default`, in order."""
         if self.addresses:
             if named and named != self.addresses:
                 self.note(f"{ADDRESSES}: --address replaces the servers in the configuration", ADDRESSES)
@@ -164,7 +168,7 @@ class Conversion:
         return self.shell or (default,)
 
     def note_service_account(self, values: Settings) -> None:
-        """Say that runs have another ServiceAccount than a chart's agent."""
+        """Note that runs use a different ServiceAccount than the chart's agent."""
         account = values.section("serviceAccount")
         for name in ("create", "name", "extraLabels"):
             account.ignore(name)
@@ -173,7 +177,7 @@ class Conversion:
         self.drop(account, "annotations", why="set a cloud identity in target.workloadIdentity or roleArn")
 
     def secret(self, name: str, values: dict[str, SecretValue]) -> dict[str, str]:
-        """Keep a Secret, and return the reference to it."""
+        """Add values to the Secret `name`, and return a reference to it."""
         self.secrets.setdefault(name, {}).update(values)
         return {"name": name}
 
@@ -191,22 +195,21 @@ class Conversion:
         """Add a document.
 
         Args:
-            name: of the cluster.
+            name: the cluster's name.
             addresses: URLs of its servers.
             login: the fields of `spec.backup` for the login.
             target: `spec.backup.target`.
             schedule: `spec.backup.schedule`.
             retention: `spec.backup.retention`. Rules of 0 are left out.
-            namespace: of the document. Empty: none is written.
+            namespace: the document's namespace. Empty: none is written.
         """
         urls = [self._url(address, check_address, ADDRESSES) for address in addresses]
         connection: dict[str, Any] = {"addresses": urls}
         if any(is_exposed(url) for url in urls):
             connection["allowInsecure"] = self._allow_insecure(ADDRESSES)
         if "endpoint" in target:
-            target = target | {
-                "endpoint": self._url(target["endpoint"], check_endpoint, f"{TARGET}.endpoint")
-            }
+            endpoint = self._url(target["endpoint"], check_endpoint, f"{TARGET}.endpoint")
+            target = target | {"endpoint": endpoint}
             if is_exposed(target["endpoint"]):
                 target["allowInsecure"] = self._allow_insecure(f"{TARGET}.endpoint")
         if target.get("bucket", FILL_IN) != FILL_IN and "credentialsSecretRef" not in target:
@@ -215,17 +218,20 @@ class Conversion:
         backup = {"schedule": schedule, **login, "target": target}
         if any(retention.values()):
             backup["retention"] = retention
+        metadata = {"name": name}
+        if namespace:
+            metadata["namespace"] = namespace
         self.documents.append(
             {
                 "apiVersion": API_VERSION,
                 "kind": CLUSTER_KIND,
-                "metadata": {"name": name, **({"namespace": namespace} if namespace else {})},
+                "metadata": metadata,
                 "spec": {"connection": connection, "backup": backup},
             }
         )
 
     def _url(self, url: str, check: TextRule, field: str) -> str:
-        """The URL if it is valid. Another one may hold a password, and stays out of the document."""
+        """Return the URL if it is valid, else a placeholder, since an invalid one may contain a password."""
         try:
             if url != FILL_IN:
                 check(url)

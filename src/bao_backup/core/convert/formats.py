@@ -17,7 +17,7 @@ from bao_backup.core.errors.configuration import ConfigurationError, DocumentErr
 
 Converter = Callable[[Conversion, Settings, str], None]
 
-#: A setting that only this format has -> its conversion.
+#: A setting that identifies a format -> the format's converter.
 _FORMATS: dict[str, Converter] = {
     "storage_type": convert_vault_enterprise,
     "snapshots": convert_snapshot_agent,
@@ -38,10 +38,10 @@ def convert(
     """Convert a decoded configuration. Whatever is missing or wrong in it becomes a note.
 
     Args:
-        content: the configuration, Helm values, or the whole answer of Vault's API, which has it in `data`.
+        content: the configuration, Helm values, or a whole Vault API response, which has it in `data`.
         name: the cluster's name in the documents.
         addresses: URLs of the servers, in place of those in the configuration.
-        shell: the URLs in BAO_ADDR or VAULT_ADDR, for a configuration that names no server.
+        shell_addresses: the URLs in BAO_ADDR or VAULT_ADDR, for a configuration that names no server.
 
     Raises ConfigurationError for an unknown format, and for an invalid name.
     """
@@ -58,10 +58,11 @@ def convert(
 
 
 def _recognise(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
+    """Return the converter for a configuration's format, and its settings. Raises ConfigurationError."""
     data = content.get("data")
     settings = Settings(data if isinstance(data, Mapping) and "storage_type" in data else content)
-    for sign, converter in _FORMATS.items():
-        if sign in settings:
+    for marker, converter in _FORMATS.items():
+        if marker in settings:
             return converter, settings
     charts = _find_charts(content, "", _DEEPEST)
     if len(charts) > 1:
@@ -75,17 +76,17 @@ def _recognise(content: Mapping[str, Any]) -> tuple[Converter, Settings]:
 
 
 def _find_charts(content: Mapping[str, Any], path: str, depth: int) -> list[tuple[Converter, Settings]]:
-    """The values of known charts, also below a parent chart's, or in a document of Flux or Argo CD."""
+    """Find the values of known charts, even if nested in a parent chart or a Flux or Argo CD document."""
     if _has(content, "snapshotAgent"):
         return [(convert_openbao_chart, Settings(content, path))]
     if _has(content.get("config"), "snapshots", "vault"):
         return [(convert_agent_chart, Settings(content, path))]
-    return [
-        chart
-        for name, inner in content.items()
-        if depth and isinstance(inner, Mapping)
-        for chart in _find_charts(inner, f"{path}.{name}" if path else str(name), depth - 1)
-    ]
+    charts: list[tuple[Converter, Settings]] = []
+    for name, child in content.items():
+        if depth and isinstance(child, Mapping):
+            child_path = f"{path}.{name}" if path else str(name)
+            charts += _find_charts(child, child_path, depth - 1)
+    return charts
 
 
 def _has(content: object, *names: str) -> bool:

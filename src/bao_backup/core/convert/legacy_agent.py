@@ -1,4 +1,4 @@
-"""The configuration of vault_raft_snapshot_agent (Lucretius), `snapshot.json`.
+"""Converts `snapshot.json`, the configuration of vault_raft_snapshot_agent (Lucretius).
 
 Source: the agent's README, and the fields that its version 0.3 reads.
 """
@@ -58,22 +58,25 @@ def convert_older_agent(conversion: Conversion, settings: Settings, name: str) -
         conversion.note(f"addr: the agent did not verify its certificate; {VERIFIED}", "spec.connection")
     login = _login(conversion, settings, f"{name}-login")
     sections = {kind: settings.section(kind) for kind in STORAGES}
-    found = [kind for kind, needed in STORAGES.items() if needed in sections[kind]]
-    seconds, retain = settings.seconds("frequency", _HOUR), settings.count("retain", 0)
+    kinds = [kind for kind, required_setting in STORAGES.items() if required_setting in sections[kind]]
+    interval = settings.seconds("frequency", _HOUR)
+    retain = settings.count("retain", 0)
     conversion.drop(settings, "snapshot_timeout", why=NO_TIMEOUT)
-    for kind in found or [""]:
-        own = name if len(found) <= 1 else f"{name}-{kind.partition('_')[0]}"
+    for kind in kinds or [""]:
+        document_name = name if len(kinds) <= 1 else f"{name}-{kind.partition('_')[0]}"
         if kind:
-            target = _target(conversion, kind, sections[kind], f"{own}-store")
+            target = _target(conversion, kind, sections[kind], f"{document_name}-store")
         else:
             target = unknown_target(conversion, "the configuration names no storage")
-        conversion.add(own, servers, login, target, schedule=every(seconds), retention={"maxCount": retain})
-    join_storages(conversion, name, {kind.partition("_")[0]: seconds for kind in found})
+        conversion.add(
+            document_name, servers, login, target, schedule=every(interval), retention={"maxCount": retain}
+        )
+    join_storages(conversion, name, {kind.partition("_")[0]: interval for kind in kinds})
     conversion.drop_unread(settings)
 
 
 def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
-    """A login by Kubernetes where the agent is told so, and else by AppRole."""
+    """Convert the login: Kubernetes auth if the agent is configured for it, else AppRole."""
     role = settings.text("k8s_auth_role") or settings.text("vault_auth_role")
     mount = settings.text("k8s_auth_path") or settings.text("vault_auth_path")
     if settings.text("vault_auth_method") in ("k8s", "kubernetes"):
@@ -85,7 +88,9 @@ def _login(conversion: Conversion, settings: Settings, secret: str) -> dict[str,
         values = {key: secret_value(settings.text(key)) for key in ("role_id", "secret_id")}
         fields = {"method": AuthMethod.APPROLE.value, "secretRef": conversion.secret(secret, values)}
         mount = settings.text("approle") or mount
-    return {"auth": {**fields, **({"mountPath": mount} if mount else {})}}
+    if mount:
+        fields["mountPath"] = mount
+    return {"auth": fields}
 
 
 def _target(conversion: Conversion, kind: str, settings: Settings, secret: str) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""`snapshotAgent` in the values of the official OpenBao chart: a CronJob that uploads with s3cmd.
+"""Converts `snapshotAgent` in the official OpenBao chart's values: a CronJob that uploads with s3cmd.
 
 Source: the values and templates of the chart 0.29, and the script of openbao-snapshot-agent.
 """
@@ -22,7 +22,7 @@ from bao_backup.core.convert.conversion import (
 from bao_backup.core.convert.settings import Settings
 from bao_backup.core.convert.targets import with_scheme
 
-#: Setting in `config` -> the variable that the chart makes of it, and its default.
+#: A setting in `config` -> the environment variable that the chart derives from it, and its default.
 _CONFIG = {
     "s3Host": ("S3_HOST", "s3.eu-east-1.amazonaws.com"),
     "s3Bucket": ("S3_BUCKET", "openbao-snapshots"),
@@ -43,33 +43,36 @@ _WITHOUT_EFFECT = ("-v", "--verbose", "-q", "--quiet", "-d", "--debug", "--no-pr
 
 
 class _Job:
-    """The settings of the CronJob. Its further variables replace those that the chart makes of `config`."""
+    """The settings of the agent's CronJob. Extra environment variables override those from `config`."""
 
     def __init__(self, conversion: Conversion, agent: Settings) -> None:
-        self.conversion, self.config = conversion, agent.section("config")
+        self.conversion = conversion
+        self.config = agent.section("config")
         self.variables = agent.section("extraEnvironmentVars")
         #: Variable -> where its value is.
-        self.from_secrets = {
-            each.text("envName"): f"the key {each.text('secretKey')} of the Secret {each.text('secretName')}"
-            for each in agent.sections("extraSecretEnvironmentVars")
-        }
+        self.from_secrets: dict[str, str] = {}
+        for entry in agent.sections("extraSecretEnvironmentVars"):
+            variable = entry.text("envName")
+            source = f"the key {entry.text('secretKey')} of the Secret {entry.text('secretName')}"
+            self.from_secrets[variable] = source
 
     def text(self, name: str, field: str) -> str:
-        """A setting that becomes this field. FILL_IN, with a note, if its value is elsewhere."""
+        """Return the effective value of a setting for `field`, or FILL_IN with a note if it is external."""
         variable, default = _CONFIG[name]
-        place, is_given = self.config.place(name), self.config.mentions(name)
+        path = self.config.place(name)
+        is_set = self.config.mentions(name)
         self.config.ignore(name)
         if variable in self.from_secrets:
-            return self.conversion.fill_in(f"{place}: it came from {self.from_secrets.pop(variable)}", field)
+            return self.conversion.fill_in(f"{path}: it came from {self.from_secrets.pop(variable)}", field)
         if variable in self.variables:
             return self.conversion.plain(self.variables, variable, field, needed=True)
-        if not is_given and name in ("s3Host", "s3Uri"):
-            self.conversion.note(f"{place}: not set, so this is the chart's default, {default}", field)
-        return self.conversion.plain(self.config, name, field, needed=True) if is_given else default
+        if not is_set and name in ("s3Host", "s3Uri"):
+            self.conversion.note(f"{path}: not set, so this is the chart's default, {default}", field)
+        return self.conversion.plain(self.config, name, field, needed=True) if is_set else default
 
 
 def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -> None:
-    """Convert the agent's part of the values. The other parts only say where the servers are."""
+    """Convert the agent's part of the values. The rest is only used to locate the servers."""
     agent = values.section("snapshotAgent")
     if not agent.flag("enabled"):
         conversion.note(
@@ -84,13 +87,14 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
     target = _target(conversion, job)
     target |= _credentials(conversion, agent, job, f"{name}-store")
     days = job.text("s3ExpireDays", f"{RETENTION}.maxAge")
+    max_age = f"{days}d" if days.isdecimal() else days
     conversion.add(
         name,
         _addresses(conversion, values, job),
         {"auth": login},
         target,
         schedule=conversion.plain(agent, "schedule", SCHEDULE, needed=True) or "*/15 * * * *",
-        retention={"maxAge": f"{days}d" if days.isdecimal() else days} if days else {},
+        retention={"maxAge": max_age} if max_age else {},
         namespace=values.section("global").text("namespace"),
     )
     conversion.drop(
@@ -107,26 +111,39 @@ def convert_openbao_chart(conversion: Conversion, values: Settings, name: str) -
 
 
 def _addresses(conversion: Conversion, values: Settings, job: _Job) -> tuple[str, ...]:
-    """The address that the chart gives to its agent. The shell's says nothing about a Kubernetes cluster."""
-    shared, server = values.section("global"), values.section("server")
-    named = (
-        job.variables.text("BAO_ADDR") or shared.text("externalBaoAddr") or shared.text("externalVaultAddr")
+    """Return the server address that the chart gives its agent, unless --address overrides it.
+
+    The shell's address is ignored, because it is unrelated to the Kubernetes cluster.
+    """
+    global_values = values.section("global")
+    server = values.section("server")
+    configured = (
+        job.variables.text("BAO_ADDR")
+        or global_values.text("externalBaoAddr")
+        or global_values.text("externalVaultAddr")
     )
-    if named or conversion.addresses:
-        return conversion.servers((named,) if named else ())
-    service, namespace = server.section("service"), shared.text("namespace")
+    if configured or conversion.addresses:
+        return conversion.servers((configured,) if configured else ())
+    service = server.section("service")
+    namespace = global_values.text("namespace")
     host = values.text("fullnameOverride") or values.text("nameOverride", "openbao")
     if server.section("ha").flag("enabled") and service.section("active").flag("enabled", default=True):
         host += "-active"
-    scheme = "http" if shared.flag("tlsDisable", default=True) else "https"
+    scheme = "http" if global_values.flag("tlsDisable", default=True) else "https"
     if not (namespace and "fullnameOverride" in values):
         why = "the Service's name and namespace depend on the Helm release: compare with kubectl get services"
         conversion.note(f"{ADDRESSES}: {why}", ADDRESSES)
-    return (f"{scheme}://{host}{f'.{namespace}.svc' if namespace else ''}:{service.count('port', 8200)}",)
+    if namespace:
+        host += f".{namespace}.svc"
+    return (f"{scheme}://{host}:{service.count('port', 8200)}",)
 
 
 def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
-    """The bucket is in `s3Uri`. `s3Bucket` is s3cmd's --host-bucket, the form of the bucket's host name."""
+    """Convert the agent's S3 settings and s3cmd options into a target.
+
+    The bucket's name is in `s3Uri`. `s3Bucket` is s3cmd's --host-bucket, a template for the bucket's host
+    name.
+    """
     bucket, _, prefix = job.text("s3Uri", f"{TARGET}.bucket").removeprefix("s3://").partition("/")
     target: dict[str, Any] = {"provider": "s3", "bucket": bucket}
     if prefix.strip("/"):
@@ -137,13 +154,15 @@ def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
     )
     conversion.note(f"{TARGET}.pathPrefix: {why}", f"{TARGET}.pathPrefix")
     options = dict(_OPTION.findall(job.text("s3cmdExtraFlag", TARGET)))
-    host, form = job.text("s3Host", f"{TARGET}.endpoint"), job.text("s3Bucket", f"{TARGET}.usePathStyle")
-    if amazon := _AMAZON.fullmatch(host):
-        target |= {"region": amazon[1]} if amazon[1] else {}
+    host = job.text("s3Host", f"{TARGET}.endpoint")
+    host_template = job.text("s3Bucket", f"{TARGET}.usePathStyle")
+    if amazon_match := _AMAZON.fullmatch(host):
+        if amazon_match[1]:
+            target["region"] = amazon_match[1]
     else:
         target["endpoint"] = with_scheme(host, no_tls="--no-ssl" in options)
-        target["usePathStyle"] = "%(bucket)s" not in form
-    place = job.config.place("s3cmdExtraFlag")
+        target["usePathStyle"] = "%(bucket)s" not in host_template
+    flags_path = job.config.place("s3cmdExtraFlag")
     for option, value in options.items():
         if option in _FIELDS:
             target[_FIELDS[option]] = value
@@ -154,15 +173,17 @@ def _target(conversion: Conversion, job: _Job) -> dict[str, Any]:
         elif option == "--no-check-certificate":
             target["insecureSkipVerify"] = True
             conversion.note(
-                f"{place}: {option} is carried over; it is safer to add the store's CA as caCert", TARGET
+                f"{flags_path}: {option} is carried over; it is safer to add the store's CA as caCert", TARGET
             )
         elif option not in _WITHOUT_EFFECT:
-            conversion.note(f"{place}: {option}: not carried over", TARGET)
+            conversion.note(f"{flags_path}: {option}: not carried over", TARGET)
     return target
 
 
 def _credentials(conversion: Conversion, agent: Settings, job: _Job, secret: str) -> dict[str, Any]:
-    field, existing = f"{TARGET}.credentialsSecretRef", agent.text("s3CredentialsSecret")
+    """Return the target's `credentialsSecretRef` field, or {} if the agent has no credentials."""
+    field = f"{TARGET}.credentialsSecretRef"
+    existing_secret = agent.text("s3CredentialsSecret")
     values = {
         name: SecretValue(source=job.from_secrets.pop(name))
         for name in _CREDENTIALS
@@ -174,12 +195,14 @@ def _credentials(conversion: Conversion, agent: Settings, job: _Job, secret: str
             name: SecretValue(source=f"the field {name} of {path} in OpenBao") for name in _CREDENTIALS[:2]
         }
     if values:
-        if existing:
-            given = {name: SecretValue(source=f"the Secret {existing}") for name in _CREDENTIALS[:2]}
-            values = given | values
+        if existing_secret:
+            existing_values = {
+                name: SecretValue(source=f"the Secret {existing_secret}") for name in _CREDENTIALS[:2]
+            }
+            values = existing_values | values
         return {"credentialsSecretRef": conversion.secret(secret, values)}
-    if existing:
-        why = f"the Secret {existing} is used as it is; it must be in the document's namespace"
+    if existing_secret:
+        why = f"the Secret {existing_secret} is used as it is; it must be in the document's namespace"
         conversion.note(f"{agent.place('s3CredentialsSecret')}: {why}", field)
-        return {"credentialsSecretRef": {"name": existing}}
+        return {"credentialsSecretRef": {"name": existing_secret}}
     return {}

@@ -1,4 +1,4 @@
-"""One section of another tool's configuration. It remembers which settings were read, or wrong."""
+"""Reads another tool's configuration, tracking which settings were read and which are invalid."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ DOING = "convert the configuration"
 
 
 class Settings:
-    """A section. The case of names does not count, as in the libraries of these tools.
+    """A configuration section. Names are case-insensitive, as in the libraries of these tools.
 
-    A wrong value counts as absent, and `wrong` names it.
+    An invalid value counts as absent, and is reported by `problems`.
 
     Args:
         content: the decoded section.
-        path: its place in the configuration, such as "snapshots.storages.aws".
+        path: its path in the configuration, such as "snapshots.storages.aws".
     """
 
     def __init__(self, content: Mapping[str, object], path: str = "") -> None:
@@ -30,37 +30,38 @@ class Settings:
         self._wrong: list[str] = []
 
     def __contains__(self, name: str) -> bool:
-        """Whether the setting is there, and not empty."""
-        return self._content.get(name.lower(), ("", None))[1] not in (None, "", {}, [])
+        """Return whether the setting is present and not empty."""
+        _, value = self._content.get(name.lower(), ("", None))
+        return value not in (None, "", {}, [])
 
     def mentions(self, name: str) -> bool:
-        """Whether the setting is there, even if it is empty."""
+        """Return whether the setting is present, even if it is empty."""
         return name.lower() in self._content
 
     def place(self, name: str) -> str:
-        """The path of a setting, for people."""
-        own = self._content.get(name.lower(), (name, None))[0]
-        return f"{self._path}.{own}" if self._path else own
+        """Return a setting's dotted path for messages, spelled as in the configuration."""
+        spelling, _ = self._content.get(name.lower(), (name, None))
+        return f"{self._path}.{spelling}" if self._path else spelling
 
     def section(self, name: str) -> Settings:
-        """A section below this one. It is empty if it is missing."""
+        """Return a subsection, which is empty if it is missing."""
         value = self._take(name)
         if value and not isinstance(value, Mapping):
             self._refuse(name, "expected a section with settings")
-        below = Settings(value if isinstance(value, Mapping) else {}, self.place(name))
-        self._sections.append(below)
-        return below
+        subsection = Settings(value if isinstance(value, Mapping) else {}, self.place(name))
+        self._sections.append(subsection)
+        return subsection
 
     def sections(self, name: str) -> list[Settings]:
-        """A list of sections."""
+        """Return a list of subsections."""
         value = self._take(name) or []
-        if not isinstance(value, list) or not all(isinstance(each, Mapping) for each in value):
+        if not isinstance(value, list) or not all(isinstance(item, Mapping) for item in value):
             self._refuse(name, "expected a list of sections")
             return []
-        return [Settings(each, f"{self.place(name)}[{number}]") for number, each in enumerate(value)]
+        return [Settings(item, f"{self.place(name)}[{number}]") for number, item in enumerate(value)]
 
     def text(self, name: str, default: str = "") -> str:
-        """A text, or a number as a text."""
+        """Return a string setting. A number is converted to a string."""
         value = self._take(name)
         if value is None:
             return default
@@ -70,16 +71,16 @@ class Settings:
         return str(value).strip() or default
 
     def texts(self, name: str) -> tuple[str, ...]:
-        """A list of texts, or one text with commas."""
+        """Return a list of strings, which may be written as one comma-separated string."""
         value = self._take(name) or []
         value = value.split(",") if isinstance(value, str) else value
-        if isinstance(value, list) and all(isinstance(each, str) for each in value):
-            return tuple(each.strip() for each in value)
+        if isinstance(value, list) and all(isinstance(item, str) for item in value):
+            return tuple(item.strip() for item in value)
         self._refuse(name, "expected a list of strings")
         return ()
 
     def flag(self, name: str, *, default: bool = False) -> bool:
-        """True or false, also written as a text."""
+        """Return a boolean setting, which may be written as a string."""
         value = str(self._take(name)).lower()
         if value in ("true", "false"):
             return value == "true"
@@ -88,7 +89,10 @@ class Settings:
         return default
 
     def count(self, name: str, default: int) -> int:
-        """A whole number, also written as a text. 0 for a wrong one, so that a retention deletes nothing."""
+        """Return a non-negative integer, which may be written as a string.
+
+        An invalid value gives 0 rather than the default, so that retention deletes nothing.
+        """
         text = self.text(name)
         if re.fullmatch(r"[0-9]{1,18}", text):
             return int(text)
@@ -97,7 +101,7 @@ class Settings:
         return 0 if name in self else default
 
     def seconds(self, name: str, default: int) -> int:
-        """A duration: a number of seconds, or a Go duration."""
+        """Return a duration in seconds, written as a number of seconds or as a Go duration."""
         text = self.text(name)
         if not text:
             return default
@@ -108,29 +112,32 @@ class Settings:
             return default
         if seconds < 1:
             self._refuse(name, "expected at least one second")
-        return seconds if seconds >= 1 else default
+            return default
+        return seconds
 
     def ignore(self, name: str) -> bool:
-        """Whether the setting is there. It counts as read: the caller says why it is left out."""
+        """Mark a setting as read, and return whether it is set. The caller explains why it is dropped."""
         self._read.add(name.lower())
         return name in self
 
     def unread(self) -> Iterator[str]:
-        """The paths of all settings that were not read."""
+        """Yield the paths of all settings that are set but were never read, including in subsections."""
         yield from (self.place(name) for name in self._content if name not in self._read and name in self)
-        for below in self._sections:
-            yield from below.unread()
+        for subsection in self._sections:
+            yield from subsection.unread()
 
     def wrong(self) -> Iterator[str]:
-        """A message for each wrong setting that was read."""
+        """Yield a message for each invalid setting that was read, including in subsections."""
         yield from self._wrong
-        for below in self._sections:
-            yield from below.wrong()
+        for subsection in self._sections:
+            yield from subsection.wrong()
 
     def _take(self, name: str) -> object:
+        """Mark a setting as read, and return its raw value, or None if it is missing."""
         self._read.add(name.lower())
-        return self._content.get(name.lower(), ("", None))[1]
+        _, value = self._content.get(name.lower(), ("", None))
+        return value
 
     def _refuse(self, name: str, why: str) -> None:
-        """The message never repeats the value: it may be a secret."""
+        """Record that a setting is invalid. The message omits the value, which may be a secret."""
         self._wrong.append(f"{self.place(name)}: not carried over: {why}")

@@ -1,16 +1,12 @@
-"""The configuration of vault-raft-snapshot-agent (Argelbargel), `snapshots.yaml`.
+"""Converts the configuration of vault-raft-snapshot-agent (Argelbargel): `snapshots.yaml` or Helm values.
 
-Source: the agent's README and its example with all options, version 0.11.
-
-The values of the Helm chart of vault-raft-snapshot-agent (Argelbargel). `config` is the agent's file.
-
-Source: the chart's values and templates of June 2025, and the agent's README on its environment.
+In the chart's values, `config` holds the agent's file. Sources: the agent's README and its example with all
+options, version 0.11; the chart's values and templates of June 2025.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from functools import reduce
 from typing import Any
 
 from bao_backup.core.convert.conversion import (
@@ -39,9 +35,9 @@ from bao_backup.core.storage.providers import Provider
 
 _HOUR = 3600
 _ADDRESS = "https://127.0.0.1:8200"
-#: The agent uses the first of these that is there.
+#: The agent uses the first of these that is configured.
 _METHODS = ("approle", "aws", "azure", "gcp", "kubernetes", "ldap", "token", "userpass")
-#: What the agent's library asks for a token for by default.
+#: The resource for which the agent's library requests a token by default.
 _AZURE_RESOURCE = "https://management.azure.com/"
 _POD_TOKEN = "file:///var/run/secrets/kubernetes.io/serviceaccount/token"  # noqa: S105 - a path
 
@@ -81,7 +77,7 @@ VARIABLES = {
         "sessionToken": "S3_SESSION_TOKEN",
     },
 }
-#: Of these settings, those that say where backups go -> their field.
+#: Those of the settings above that determine where backups go -> their field in the target.
 _FIELDS = {"endpoint": "endpoint", "region": "region", "accountName": "azure.storageAccount"}
 
 #: The chart's defaults, without the address: that is the agent's own pod.
@@ -101,42 +97,44 @@ def convert_snapshot_agent(
     conversion: Conversion, settings: Settings, name: str, namespace: str = ""
 ) -> None:
     """Convert the configuration. Further storages become secondary targets."""
-    vault, snapshots = settings.section("vault"), settings.section("snapshots")
+    vault = settings.section("vault")
+    snapshots = settings.section("snapshots")
     servers = _addresses(conversion, vault)
     login = _login(conversion, vault.section("auth"), f"{name}-login")
     storages = snapshots.section("storages")
-    found = [each for each in _TARGETS if each in storages]
+    kinds = [kind for kind in _TARGETS if kind in storages]
     conversion.drop(storages, "swift", why="OpenStack Swift is not supported")
     conversion.drop(snapshots, "namePrefix", "nameSuffix", "timestampFormat", why=NAMES)
     conversion.drop(snapshots, "timeout", why=NO_TIMEOUT)
-    seconds, retain = snapshots.seconds("frequency", _HOUR), snapshots.count("retain", 0)
-    periods = {}
-    for kind in found or [""]:
+    default_interval = snapshots.seconds("frequency", _HOUR)
+    retain = snapshots.count("retain", 0)
+    intervals = {}
+    for kind in kinds or [""]:
         storage = storages.section(kind)
-        periods[kind] = storage.seconds("frequency", seconds)
-        own = name if len(found) <= 1 else f"{name}-{kind}"
+        intervals[kind] = storage.seconds("frequency", default_interval)
+        document_name = name if len(kinds) <= 1 else f"{name}-{kind}"
         if kind:
-            target = _TARGETS[kind](conversion, storage, f"{own}-store")
+            target = _TARGETS[kind](conversion, storage, f"{document_name}-store")
         else:
             target = unknown_target(conversion, "the configuration names no storage that bao-backup supports")
         _note_variables(conversion, storage, kind)
         conversion.drop(storage, "namePrefix", "nameSuffix", "timestampFormat", why=NAMES)
         conversion.drop(storage, "timeout", why=NO_TIMEOUT)
         conversion.add(
-            own,
+            document_name,
             servers,
             login,
             target,
-            schedule=every(periods[kind]),
+            schedule=every(intervals[kind]),
             retention={"maxCount": storage.count("retain", retain)},
             namespace=namespace,
         )
-    join_storages(conversion, name, periods)
+    join_storages(conversion, name, intervals)
     conversion.drop_unread(settings)
 
 
 def _note_variables(conversion: Conversion, storage: Settings, kind: str) -> None:
-    """Name the variables that may have said where backups go."""
+    """Add a note for each environment variable that may have determined where backups go."""
     for setting, variable in VARIABLES.get(kind, {}).items():
         if setting in _FIELDS and setting not in storage:
             field = f"{TARGET}.{_FIELDS[setting]}"
@@ -147,7 +145,8 @@ def _note_variables(conversion: Conversion, storage: Settings, kind: str) -> Non
 def _addresses(conversion: Conversion, vault: Settings) -> tuple[str, ...]:
     nodes = vault.section("nodes")
     nodes.ignore("autoDetectLeader")  # every run finds the leader
-    url, urls = vault.texts("url"), nodes.texts("urls")
+    url = vault.texts("url")
+    urls = nodes.texts("urls")
     if vault.flag("insecure"):
         conversion.note(f"{vault.place('insecure')}: not carried over: {VERIFIED}", "spec.connection")
     conversion.drop(vault, "timeout", why=NO_TIMEOUT)
@@ -155,27 +154,29 @@ def _addresses(conversion: Conversion, vault: Settings) -> tuple[str, ...]:
 
 
 def _login(conversion: Conversion, auth: Settings, secret: str) -> dict[str, Any]:
-    """The login that the agent uses, as fields of `spec.backup`."""
-    given = [method for method in _METHODS if method in auth]
-    for other in given[1:]:
-        auth.ignore(other)
-        conversion.note(f"{auth.place(other)}: not carried over: the agent uses only {given[0]}", AUTH)
-    if not given:
+    """Convert the login that the agent uses into fields of `spec.backup`."""
+    methods = [method for method in _METHODS if method in auth]
+    for unused_method in methods[1:]:
+        auth.ignore(unused_method)
+        conversion.note(
+            f"{auth.place(unused_method)}: not carried over: the agent uses only {methods[0]}", AUTH
+        )
+    if not methods:
         conversion.note(
             f"vault.auth: there is no login; store a token in the Secret {secret}",
             "spec.backup.tokenSecretRef",
         )
         return {"tokenSecretRef": conversion.secret(secret, {"token": SecretValue()})}
-    method = AuthMethod(given[0])
+    method = AuthMethod(methods[0])
     if method is AuthMethod.TOKEN:
         values = {"token": secret_value(auth.text("token"))}
         return {"tokenSecretRef": conversion.secret(secret, values)}
-    own = auth.section(method)
+    method_settings = auth.section(method)
     if method is AuthMethod.KUBERNETES:
-        return _by_pod(conversion, own)
+        return _by_pod(conversion, method_settings)
     if method.facts.proof is Proof.CLOUD:
-        return _by_cloud(conversion, own, method)
-    return _by_secret(conversion, own, method, secret)
+        return _by_cloud(conversion, method_settings, method)
+    return _by_secret(conversion, method_settings, method, secret)
 
 
 def _by_secret(conversion: Conversion, own: Settings, method: AuthMethod, secret: str) -> dict[str, Any]:
@@ -193,9 +194,9 @@ def _by_pod(conversion: Conversion, own: Settings) -> dict[str, Any]:
     if token != _POD_TOKEN and file.startswith("/"):
         fields["file"] = file
     elif token != _POD_TOKEN:
-        place = own.place("jwtToken")
+        path = own.place("jwtToken")
         conversion.note(
-            f"{place}: not carried over: set spec.backup.auth.file to the path of a file with the token",
+            f"{path}: not carried over: set spec.backup.auth.file to the path of a file with the token",
             AUTH,
         )
     return _auth(own, AuthMethod.KUBERNETES, fields)
@@ -219,7 +220,8 @@ def _by_cloud(conversion: Conversion, own: Settings, method: AuthMethod) -> dict
 
 def _auth(own: Settings, method: AuthMethod, fields: dict[str, Any]) -> dict[str, Any]:
     mount = own.text("path")
-    return {"auth": {"method": method.value, **({"mountPath": mount} if mount else {}), **fields}}
+    mount_field = {"mountPath": mount} if mount else {}
+    return {"auth": {"method": method.value, **mount_field, **fields}}
 
 
 def _aws(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
@@ -233,9 +235,9 @@ def _other_s3(conversion: Conversion, settings: Settings, secret: str) -> dict[s
     target["usePathStyle"] = True  # the agent's library does so with all endpoints but Amazon's
     if settings.flag("skipSSLVerify"):
         target["insecureSkipVerify"] = True
-        place = settings.place("skipSSLVerify")
+        path = settings.place("skipSSLVerify")
         conversion.note(
-            f"{place}: carried over; it is safer to add the store's CA to the Secret {secret} as caCert",
+            f"{path}: carried over; it is safer to add the store's CA to the Secret {secret} as caCert",
             TARGET,
         )
     if "credentialsSecretRef" not in target:
@@ -249,7 +251,8 @@ def _other_s3(conversion: Conversion, settings: Settings, secret: str) -> dict[s
 
 def _azure(conversion: Conversion, settings: Settings, secret: str) -> dict[str, Any]:
     target = bucket_target(conversion, settings, _AZURE, secret)
-    account, domain = target.get("azure", {}).get("storageAccount"), settings.text("cloudDomain")
+    account = target.get("azure", {}).get("storageAccount")
+    domain = settings.text("cloudDomain")
     if domain not in ("", _AZURE_DOMAIN):
         why = f"{settings.place('cloudDomain')}: the URL is https://ACCOUNT.{domain}"
         target["endpoint"] = (
@@ -276,34 +279,36 @@ _TARGETS: dict[str, Callable[[Conversion, Settings, str], dict[str, Any]]] = {
 
 
 def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> None:
-    """Convert what the chart gives to the agent: `config` over its defaults, and the pod's variables."""
+    """Convert the chart's values: `config` merged over its defaults, plus the pod's environment."""
     pod = values.section("deployment").section("spec")
-    variables = {each.text("name"): each for each in pod.sections("extraEnv")}
+    variables = {entry.text("name"): entry for entry in pod.sections("extraEnv")}
     config = _merged(_DEFAULTS, values.section("config").content)
-    for variable, each in variables.items():
-        if variable.startswith((f"{_OVERRIDE}VAULT_", f"{_OVERRIDE}SNAPSHOTS_")):
-            path = variable.removeprefix(_OVERRIDE).lower().split("_")
-            value: Any = each.text("value") or f"env://{variable}"
-            config = _merged(config, reduce(lambda inner, part: {part: inner}, reversed(path), value))
+    config = _apply_overrides(config, variables)
     storages = _section(_section(config, "snapshots"), "storages")
-    volume = _take_local(conversion, storages, values.place("config.snapshots.storages.local"))
+    volume_note = _take_local(conversion, storages, values.place("config.snapshots.storages.local"))
     for kind, settings in VARIABLES.items():
         if storages.get(kind):
-            known = {setting: f"env://{each}" for setting, each in settings.items() if each in variables}
-            storages[kind] = _merged(known, _section(storages, kind))
-    texts = {
-        f"env://{variable}": each.text("value") for variable, each in variables.items() if "value" in each
+            references = {
+                setting: f"env://{variable}"
+                for setting, variable in settings.items()
+                if variable in variables
+            }
+            storages[kind] = _merged(references, _section(storages, kind))
+    env_values = {
+        f"env://{variable}": entry.text("value") for variable, entry in variables.items() if "value" in entry
     }
-    if "env://VAULT_ADDR" in texts:
-        config = _merged({"vault": {"url": texts["env://VAULT_ADDR"]}}, config)
-    conversion.shell = ()  # it says nothing about a Kubernetes cluster
-    settings_of_agent = Settings(_resolved(config, texts), values.place("config"))
-    convert_snapshot_agent(conversion, settings_of_agent, name, values.section("global").text("namespace"))
+    if "env://VAULT_ADDR" in env_values:
+        config = _merged({"vault": {"url": env_values["env://VAULT_ADDR"]}}, config)
+    conversion.shell = ()  # the shell's address is unrelated to the Kubernetes cluster
+    agent_settings = Settings(_resolved(config, env_values), values.place("config"))
+    convert_snapshot_agent(conversion, agent_settings, name, values.section("global").text("namespace"))
     backup = conversion.documents[0]["spec"]["backup"]
-    for number, each in enumerate((backup, *backup.get("secondaryTargets", ())), -1):
-        if volume and each["target"]["provider"] == "file":
-            field = TARGET if each is backup else f"spec.backup.secondaryTargets[{number}].target"
-            conversion.note(volume, f"{field}.path", 0)
+    targets = {TARGET: backup["target"]}
+    for index, secondary in enumerate(backup.get("secondaryTargets", ())):
+        targets[f"spec.backup.secondaryTargets[{index}].target"] = secondary["target"]
+    for field, target in targets.items():
+        if volume_note and target["provider"] == "file":
+            conversion.note(volume_note, f"{field}.path", 0)
     if "auth" in backup:
         conversion.note_service_account(values)
     for secret in conversion.secrets.values():
@@ -313,20 +318,32 @@ def convert_agent_chart(conversion: Conversion, values: Settings, name: str) -> 
     conversion.drop(pod, "extraVolumes", "initContainer", "resources", why=OF_THE_POD)
 
 
+def _apply_overrides(config: dict[str, Any], variables: Mapping[str, Settings]) -> dict[str, Any]:
+    """Return the configuration with the pod's VRSA_* variables merged over it."""
+    for variable, entry in variables.items():
+        if variable.startswith((f"{_OVERRIDE}VAULT_", f"{_OVERRIDE}SNAPSHOTS_")):
+            path = variable.removeprefix(_OVERRIDE).lower().split("_")
+            override: Any = entry.text("value") or f"env://{variable}"
+            for name in reversed(path):
+                override = {name: override}
+            config = _merged(config, override)
+    return config
+
+
 def _merged(defaults: Mapping[str, Any], given: Mapping[str, Any]) -> dict[str, Any]:
-    """The given values over the defaults, as Helm merges them: null removes one. Case does not count."""
+    """Merge values over defaults as Helm does, where null removes a key. Keys are case-insensitive."""
     merged = dict(defaults)
     for name, value in given.items():
-        own = next((each for each in merged if str(each).lower() == str(name).lower()), name)
+        key = next((existing for existing in merged if str(existing).lower() == str(name).lower()), name)
         if value is None:
-            merged.pop(own, None)
+            merged.pop(key, None)
         else:
-            merged[own] = _merged(_section(merged, own), value) if isinstance(value, Mapping) else value
+            merged[key] = _merged(_section(merged, key), value) if isinstance(value, Mapping) else value
     return merged
 
 
 def _section(content: dict[str, Any], name: str) -> dict[str, Any]:
-    """A section that may be changed: a copy takes its place. Empty if there is none."""
+    """Replace a section with a mutable copy, and return the copy. Return {} if there is no such section."""
     if not isinstance(content.get(name), Mapping):
         return {}
     content[name] = section = dict(content[name])
@@ -334,7 +351,10 @@ def _section(content: dict[str, Any], name: str) -> dict[str, Any]:
 
 
 def _take_local(conversion: Conversion, storages: dict[str, Any], place: str) -> str:
-    """Leave of the chart's `local` what the agent gets. Returns the note for its path, if it stays."""
+    """Reduce the chart's `local` storage to its path, or remove it if it is not carried over.
+
+    Returns the note about its volume, or "" if it was removed.
+    """
     local = _section(storages, "local")
     storages.pop("local", None)
     if str(local.get("enabled")).lower() != "true":
@@ -350,14 +370,17 @@ def _take_local(conversion: Conversion, storages: dict[str, Any], place: str) ->
 
 
 def _resolved(value: Any, texts: Mapping[str, str]) -> Any:
-    """The value, with the text of each variable that the values have."""
+    """Recursively replace each "env://NAME" reference that has an entry in `env_values`."""
     if isinstance(value, Mapping):
         return {name: _resolved(inner, texts) for name, inner in value.items()}
     return texts.get(value, value) if isinstance(value, str) else value
 
 
 def _in_the_pod(value: SecretValue, variables: Mapping[str, Settings]) -> SecretValue:
-    """Variables and files were the pod's. Those of this machine may belong to something else."""
+    """Replace a file or variable reference with a description of its source in the agent's pod.
+
+    A file or variable of the same name on this machine may be unrelated.
+    """
     if value.file:
         return SecretValue(source=f"the file {value.file} in the agent's pod")
     if not value.variable:

@@ -31,7 +31,7 @@ class TargetNames(NamedTuple):
 def bucket_target(
     conversion: Conversion, settings: Settings, names: TargetNames, secret: str
 ) -> dict[str, Any]:
-    """A bucket or container, and the Secret `secret` with its credentials."""
+    """Build the target for a bucket or container, and put its credentials in the Secret `secret_name`."""
     target: dict[str, Any] = {
         "provider": names.provider.value,
         "bucket": required(conversion, settings, names.texts["bucket"], f"{TARGET}.bucket"),
@@ -53,12 +53,14 @@ def bucket_target(
 
 
 def _set(target: dict[str, Any], field: str, value: object) -> None:
-    part, _, own = field.rpartition(".")
-    (target.setdefault(part, {}) if part else target)[own] = value
+    """Set a target's field, which may be nested one level deep, such as `s3.sse`."""
+    section_name, _, name = field.rpartition(".")
+    section = target.setdefault(section_name, {}) if section_name else target
+    section[name] = value
 
 
 def folder_target(conversion: Conversion, settings: Settings, path: str) -> dict[str, Any]:
-    """A folder. Its path must be absolute."""
+    """Build the target for a folder. A relative path becomes a placeholder."""
     folder = required(conversion, settings, path, f"{TARGET}.path")
     if folder != FILL_IN and not folder.startswith("/"):
         why = (
@@ -70,18 +72,18 @@ def folder_target(conversion: Conversion, settings: Settings, path: str) -> dict
 
 
 def unknown_target(conversion: Conversion, why: str) -> dict[str, Any]:
-    """A target that a person must choose."""
+    """Build a placeholder target that the user must fill in."""
     return {"provider": Provider.S3.value, "bucket": conversion.fill_in(why, f"{TARGET}.bucket")}
 
 
 def required(conversion: Conversion, settings: Settings, name: str, field: str) -> str:
-    """A setting that a field needs. FILL_IN, with a note, if it is not known."""
+    """Return a setting that `field` requires, or FILL_IN with a note if its value is unknown."""
     text = conversion.plain(settings, name, field, needed=True)
     return text or conversion.fill_in(f"{settings.place(name)}: the setting is missing", field)
 
 
 def with_scheme(endpoint: str, *, no_tls: bool = False) -> str:
-    """The endpoint as a URL. Without a scheme, it is HTTPS unless TLS is switched off."""
+    """Return the endpoint as a URL. The default scheme is https, or http with `no_tls`."""
     if "://" in endpoint or endpoint == FILL_IN:
         return endpoint
     return f"{'http' if no_tls else 'https'}://{endpoint}"
@@ -90,51 +92,56 @@ def with_scheme(endpoint: str, *, no_tls: bool = False) -> str:
 def _credentials(
     conversion: Conversion, settings: Settings, names: Mapping[str, str], secret: str
 ) -> dict[str, Any]:
-    """The reference to the Secret with the credentials. Empty if the tool used the machine's own identity."""
-    given = {key: settings.text(name) for key, name in names.items()}
-    if not any(given.values()):
+    """Return the target's `credentialsSecretRef` field, or {} if the tool has no credentials configured."""
+    configured = {key: settings.text(name) for key, name in names.items()}
+    if not any(configured.values()):
         return {}
-    # A key without its other half: the tool does not print secrets.
-    values = {key: secret_value(text) for key, text in given.items() if text}
+    values = {key: secret_value(text) for key, text in configured.items() if text}
     if "accessKeyId" in values:
+        # The secret key may be missing, because the tool does not print secrets.
         values.setdefault("secretAccessKey", SecretValue())
     return {"credentialsSecretRef": conversion.secret(secret, values)}
 
 
 def join_storages(conversion: Conversion, name: str, periods: Mapping[str, int]) -> None:
-    """Make one document of those of an agent's storages. The most frequent one is the primary target.
+    """Merge the documents of an agent's storages into one. The most frequent becomes the primary target.
 
     Args:
-        conversion: has one document for each storage, and no other.
-        name: of the cluster.
-        periods: the seconds between the backups of each storage, in the order of the documents.
+        conversion: has exactly one document for each storage.
+        name: the cluster's name.
+        intervals: the seconds between the backups of each storage, in the order of the documents.
     """
     if len(periods) < 2:
         return
     documents = dict(zip(periods, conversion.documents, strict=True))
-    first, *others = sorted(periods, key=periods.__getitem__)
-    fields = {kind: f"{_SECONDARY}[{number}].target" for number, kind in enumerate(others)} | {first: TARGET}
-    for at, mark in enumerate(conversion.marks):
-        if mark.document is not None:
-            field = fields[list(periods)[mark.document]]
-            message, place = mark.message.replace(TARGET, field), mark.field.replace(TARGET, field)
-            conversion.marks[at] = mark._replace(message=message, field=place, document=0)
-    conversion.documents = [documents[first]]
-    documents[first]["metadata"]["name"] = name
-    backup = documents[first]["spec"]["backup"]
+    primary, *secondaries = sorted(periods, key=periods.__getitem__)
+    fields = {kind: f"{_SECONDARY}[{number}].target" for number, kind in enumerate(secondaries)}
+    fields[primary] = TARGET
+    for index, note in enumerate(conversion.marks):
+        if note.document is not None:
+            field = fields[list(periods)[note.document]]
+            message = note.message.replace(TARGET, field)
+            note_field = note.field.replace(TARGET, field)
+            conversion.marks[index] = note._replace(message=message, field=note_field, document=0)
+    conversion.documents = [documents[primary]]
+    documents[primary]["metadata"]["name"] = name
+    backup = documents[primary]["spec"]["backup"]
     backup["secondaryTargets"] = []
-    for kind in others:
-        own = documents[kind]["spec"]["backup"]
-        if (prefix := own["target"].pop("pathPrefix", "")) != backup["target"].get("pathPrefix", ""):
-            why = f"copies keep their keys, so they use the prefix of {first} instead of {prefix or 'none'}"
+    for kind in secondaries:
+        secondary_backup = documents[kind]["spec"]["backup"]
+        prefix = secondary_backup["target"].pop("pathPrefix", "")
+        if prefix != backup["target"].get("pathPrefix", ""):
+            why = f"copies keep their keys, so they use the prefix of {primary} instead of {prefix or 'none'}"
             conversion.note(f"{fields[kind]}: {why}", fields[kind], 0)
-        entry = {"name": kind, "fallback": True, "target": own["target"]}
-        if periods[kind] != periods[first]:
-            entry["schedule"] = own["schedule"]
-        if count := own.get("retention", {}).get("maxCount"):
-            # It gets every backup of the primary target, so a count would reach less far back.
-            reach = {"maxAge": format_duration(timedelta(seconds=count * periods[kind]))}
-            entry["retention"] = reach if "schedule" in entry else own["retention"]
+        entry = {"name": kind, "fallback": True, "target": secondary_backup["target"]}
+        if periods[kind] != periods[primary]:
+            entry["schedule"] = secondary_backup["schedule"]
+        if count := secondary_backup.get("retention", {}).get("maxCount"):
+            # A secondary gets every backup of the primary, so the same count would cover less time.
+            retention_by_age = {"maxAge": format_duration(timedelta(seconds=count * periods[kind]))}
+            entry["retention"] = retention_by_age if "schedule" in entry else secondary_backup["retention"]
         backup["secondaryTargets"].append(entry)
-    what = f"{first} is the primary target; the others get a copy of each backup, and take over if it fails"
-    conversion.note(f"{_SECONDARY}: {what}; a fallback is trusted like the primary target", _SECONDARY, 0)
+    summary = (
+        f"{primary} is the primary target; the others get a copy of each backup, and take over if it fails"
+    )
+    conversion.note(f"{_SECONDARY}: {summary}; a fallback is trusted like the primary target", _SECONDARY, 0)

@@ -1,4 +1,4 @@
-"""Automated snapshots of Vault Enterprise: the answer of `sys/storage/raft/snapshot-auto/config/NAME`.
+"""Converts Vault Enterprise's automated snapshots, as read from `sys/storage/raft/snapshot-auto/config/NAME`.
 
 Source: HashiCorp's API documentation, "/sys/storage/raft/snapshot-auto", Vault 1.21.
 """
@@ -58,10 +58,10 @@ def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: s
         target = unknown_target(conversion, f"storage_type: expected one of {', '.join(_TARGETS)}")
     else:
         target = build(conversion, settings, f"{name}-store")
-    login = f"{name}-token"
+    token_secret_name = f"{name}-token"
     conversion.note(
         f"spec.backup.tokenSecretRef: Vault needed no login; create a token with the policy of"
-        f" `bao-backup policy server`, and store it in the Secret {login}",
+        f" `bao-backup policy server`, and store it in the Secret {token_secret_name}",
         "spec.backup.tokenSecretRef",
     )
     conversion.drop(settings, "file_prefix", why=NAMES)
@@ -71,7 +71,7 @@ def convert_vault_enterprise(conversion: Conversion, settings: Settings, name: s
     conversion.add(
         name,
         conversion.servers(()),
-        {"tokenSecretRef": conversion.secret(login, {"token": SecretValue()})},
+        {"tokenSecretRef": conversion.secret(token_secret_name, {"token": SecretValue()})},
         target,
         schedule=every(settings.seconds("interval", _DAY)),
         retention={"maxCount": settings.count("retain", 1)},
@@ -90,7 +90,9 @@ def _s3(conversion: Conversion, settings: Settings, secret: str) -> dict[str, An
     target = bucket_target(conversion, settings, _S3, secret)
     key = settings.text("aws_s3_kms_key")
     if settings.flag("aws_s3_enable_kms"):
-        target["s3"] = {"sse": "aws:kms", **({"kmsKeyId": key} if key else {})}
+        target["s3"] = {"sse": "aws:kms"}
+        if key:
+            target["s3"]["kmsKeyId"] = key
     return target
 
 

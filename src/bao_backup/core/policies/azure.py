@@ -21,7 +21,7 @@ CONDITION = "store-condition.txt"
 AUDIENCE = "api://AzureADTokenExchange"
 _BLOBS = "Microsoft.Storage/storageAccounts/blobServices/containers/blobs"
 _SUBSCRIPTION = "/subscriptions/<SUBSCRIPTION>"
-#: The read right includes listing, and the write right includes creating and replacing.
+#: The read permission includes listing, and the write permission includes creating and replacing.
 _ACTIONS: Permissions = {
     f"{_BLOBS}/read": {Operation.READ},
     f"{_BLOBS}/write": {Operation.UPLOAD, Operation.WRITE},
@@ -32,14 +32,14 @@ _ACTIONS: Permissions = {
 
 
 def azure_bundle(request: PolicyRequest) -> PolicyBundle:
-    """A custom role, assigned at the container."""
+    """Build the steps that create a custom role and assign it on the container."""
     about = f"the container {request.target.bucket} of {request.where}"
     steps = (_role_step(request), _assignment(request), *_identity(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
 def role(request: PolicyRequest) -> dict[str, Any]:
-    """The custom role. It allows only operations on blobs."""
+    """Build the custom role's definition. It allows only operations on blobs."""
     return {
         "Name": request.label,
         "Description": f"bao-backup: {request.purpose} of {request.namespace}/{request.name}",
@@ -53,17 +53,19 @@ def role(request: PolicyRequest) -> dict[str, Any]:
 
 
 def written_condition(request: PolicyRequest) -> str:
-    """The condition that limits writing and deleting to certain names. Empty if neither is limited."""
-    # These characters mean something in patterns or texts. ? stands for any one character.
+    """Build the role assignment condition that limits writes and deletes to certain names, or ""."""
+    # These characters are special in patterns or string literals. ? matches any one character.
     prefix = re.sub(r"[*?\\']", "?", request.prefix)
 
-    def only(patterns: tuple[str, ...], *actions: str) -> str:
-        names = " OR ".join(f"@Resource[{_BLOBS}:path] StringLike '{prefix}/{each}'" for each in patterns)
-        others = " AND ".join(f"!(ActionMatches{{'{_BLOBS}/{each}'}})" for each in actions)
-        return f"(({others}) OR ({names}))" if patterns else ""
+    def restrict(patterns: tuple[str, ...], *actions: str) -> str:
+        name_matches = " OR ".join(
+            f"@Resource[{_BLOBS}:path] StringLike '{prefix}/{pattern}'" for pattern in patterns
+        )
+        is_other_action = " AND ".join(f"!(ActionMatches{{'{_BLOBS}/{action}'}})" for action in actions)
+        return f"(({is_other_action}) OR ({name_matches}))" if patterns else ""
 
     operations = request.operations
-    limits = (only(operations.names, "write", "add/action"), only(operations.marks, "delete"))
+    limits = (restrict(operations.names, "write", "add/action"), restrict(operations.marks, "delete"))
     return " AND ".join(filter(None, limits))
 
 
@@ -87,10 +89,21 @@ def _assignment(request: PolicyRequest) -> PolicyStep:
     )
     condition = written_condition(request)
     files = (File(name=CONDITION, content=condition),) if condition else ()
+    condition_options = ("--condition", f"@{CONDITION}", "--condition-version", "2.0") if condition else ()
     assign = command(
-        *("az", "role", "assignment", "create", "--role", request.label, "--scope", scope),
-        *("--assignee-object-id", "<PRINCIPAL>", "--assignee-principal-type", "ServicePrincipal"),
-        *(("--condition", f"@{CONDITION}", "--condition-version", "2.0") if files else ()),
+        "az",
+        "role",
+        "assignment",
+        "create",
+        "--role",
+        request.label,
+        "--scope",
+        scope,
+        "--assignee-object-id",
+        "<PRINCIPAL>",
+        "--assignee-principal-type",
+        "ServicePrincipal",
+        *condition_options,
     )
     return PolicyStep(
         why="Assign the role to the runs' identity, scoped to this container.",
@@ -103,17 +116,29 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     if request.keys:
         return ()
     create = command(
-        *("az", "identity", "federated-credential", "create", "--name", request.label),
-        *("--identity-name", "<IDENTITY>", "--resource-group", "<RESOURCE-GROUP>"),
-        *("--issuer", request.issuer or "<ISSUER>", "--subject", request.token_subject),
-        *("--audiences", AUDIENCE),
+        "az",
+        "identity",
+        "federated-credential",
+        "create",
+        "--name",
+        request.label,
+        "--identity-name",
+        "<IDENTITY>",
+        "--resource-group",
+        "<RESOURCE-GROUP>",
+        "--issuer",
+        request.issuer or "<ISSUER>",
+        "--subject",
+        request.token_subject,
+        "--audiences",
+        AUDIENCE,
     )
     why = "With Azure Workload Identity: allow this ServiceAccount to use the managed identity."
     return (PolicyStep(why=why, commands=(create,)),)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
-    found = [
+    notes = [
         (
             "A container is the smallest scope for a role. If clusters must not see one another's "
             "backups, give each its own container."
@@ -124,26 +149,26 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
     ]
     if request.purpose is Purpose.RESTORE:
-        found.append("The write permission is for the safety backup. Remove it if safetyBackup is false.")
+        notes.append("The write permission is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:
-        found.append(
+        notes.append(
             "The condition limits writes to the receipts of backups that the store did not delete, and to "
             "a small object that is used to read the store's clock."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append(
+        notes.append(
             "The condition limits writes to receipts and check results, and deletes to damage records. "
             "Remove both permissions if you only need list, show and download."
         )
     if request.purpose is Purpose.COPY:
-        found.append(
+        notes.append(
             "The condition limits deletes to pins and marks, because copy replicates unpin and accept."
         )
-    return tuple(found)
+    return tuple(notes)
 
 
 def azure_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> dict[str, Any]:
-    """The management policy of a storage account. Its prefixes begin with the container."""
+    """Build a storage account's management policy. Its prefixes start with the container's name."""
     tag = {"name": EXPIRY_TAG, "op": "==", "value": EXPIRES}
     return {
         "rules": [
@@ -166,13 +191,22 @@ def azure_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> dict[st
 
 
 def azure_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[PolicyStep, ...]:
-    """The step that sets the lifecycle rules of the account."""
+    """Build the step that sets the account's lifecycle rules, if there are any."""
     if not expiries:
         return ()
     account = request.target.account or "<STORAGE-ACCOUNT>"
     create = command(
-        *("az", "storage", "account", "management-policy", "create", "--account-name", account),
-        *("--resource-group", "<RESOURCE-GROUP>", "--policy", f"@{JSON}"),
+        "az",
+        "storage",
+        "account",
+        "management-policy",
+        "create",
+        "--account-name",
+        account,
+        "--resource-group",
+        "<RESOURCE-GROUP>",
+        "--policy",
+        f"@{JSON}",
     )
     why = (
         "Set the account's lifecycle rules. This replaces all existing rules, so add any that you want to "

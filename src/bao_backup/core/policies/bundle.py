@@ -1,4 +1,4 @@
-"""A policy bundle: files and commands, in an order in which a person can paste them into a shell."""
+"""A policy bundle: files and commands, in the order in which the user pastes them into a shell."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class File(Value, frozen=True, kw_only=True):
 
     @property
     def text(self) -> str:
-        """The file's text, without a final line end."""
+        """The file's text, without a trailing newline."""
         if isinstance(self.content, str):
             return self.content.rstrip("\n")
         return msgspec.json.format(msgspec.json.encode(self.content), indent=2).decode()
@@ -70,39 +70,41 @@ class PolicyBundle(Value, frozen=True, kw_only=True):
     @property
     def blanks(self) -> dict[str, str]:
         """The placeholders that the reader must fill in, with their meanings."""
-        pasted = "\n".join(
-            text for step in self.steps for text in (*(file.text for file in step.files), *step.commands)
-        )
-        return {blank: meaning for blank, meaning in BLANKS.items() if blank in pasted}
+        texts: list[str] = []
+        for step in self.steps:
+            texts += [file.text for file in step.files]
+            texts += step.commands
+        script = "\n".join(texts)
+        return {placeholder: meaning for placeholder, meaning in BLANKS.items() if placeholder in script}
 
 
-def command(*words: str) -> str:
-    """A command line from these words. Words are quoted if necessary, and long lines are folded."""
+def command(*arguments: str) -> str:
+    """Format a shell command, quoting its arguments as needed and wrapping long lines."""
     lines = [""]
-    for word in map(shlex.quote, words):
-        if lines[-1] and len(lines[-1]) + len(word) + 3 > _WIDTH:
-            lines.append(f"  {word}")
+    for argument in map(shlex.quote, arguments):
+        if lines[-1] and len(lines[-1]) + len(argument) + 3 > _WIDTH:
+            lines.append(f"  {argument}")
         else:
-            lines[-1] += f" {word}" if lines[-1] else word
+            lines[-1] += f" {argument}" if lines[-1] else argument
     return " \\\n".join(lines)
 
 
 def only_if(condition: str, *commands: str) -> str:
-    """One shell command that runs these commands if the condition holds, and succeeds if it does not."""
+    """Wrap commands in a shell `if`, which succeeds without running them if the condition is false."""
     return "\n".join((f"if {condition}; then", *(textwrap.indent(line, "  ") for line in commands), "fi"))
 
 
 def to_script(bundles: tuple[PolicyBundle, ...]) -> str:
-    """The bundles as one shell script, with the notes as comments."""
+    """Format bundles as one shell script, with the notes as comments."""
     return "\n\n".join(_lines_of(bundle) for bundle in bundles)
 
 
 def to_value(bundle: PolicyBundle) -> dict[str, Any]:
-    """The bundle as a JSON value: files by name, commands, notes and placeholders."""
+    """Convert a bundle to a JSON value: files by name, commands, notes and placeholders."""
     return {
         "about": bundle.about,
         "files": {file.name: file.content for step in bundle.steps for file in step.files},
-        "commands": [each for step in bundle.steps for each in step.commands],
+        "commands": [line for step in bundle.steps for line in step.commands],
         "notes": list(bundle.notes),
         "fillIn": bundle.blanks,
     }
@@ -111,7 +113,9 @@ def to_value(bundle: PolicyBundle) -> dict[str, Any]:
 def _lines_of(bundle: PolicyBundle) -> str:
     parts = [_comment(f"{bundle.subject}: {bundle.about}")]
     parts += [_comment(note, "- ") for note in bundle.notes]
-    parts += [_comment(f"{blank}: {meaning}", "fill in ") for blank, meaning in bundle.blanks.items()]
+    parts += [
+        _comment(f"{placeholder}: {meaning}", "fill in ") for placeholder, meaning in bundle.blanks.items()
+    ]
     for number, step in enumerate(bundle.steps, 1):
         parts += ["", _comment(step.why, f"{number}. ")]
         for file in step.files:
@@ -121,6 +125,7 @@ def _lines_of(bundle: PolicyBundle) -> str:
 
 
 def _comment(text: str, mark: str = "") -> str:
+    """Wrap text as a shell comment, with a hanging indent after `bullet`."""
     return textwrap.fill(
         one_line(text),
         _WIDTH,

@@ -13,12 +13,12 @@ POD_USER = 1000
 
 
 def folder_bundle(request: PolicyRequest) -> PolicyBundle:
-    """The commands that set the folder's owner and mode."""
+    """Build the commands that create the folder and set its owner and mode."""
     mode = "0750"
     path = request.target.path
     create = command("mkdir", "-p", "-m", mode, path)
-    has_service = f'[ "$(id -u)" = 0 ] && id {USER} > /dev/null 2>&1'
-    hand_over = command("install", "-d", "-o", USER, "-g", USER, "-m", mode, path)
+    can_set_owner = f'[ "$(id -u)" = 0 ] && id {USER} > /dev/null 2>&1'
+    set_owner = command("install", "-d", "-o", USER, "-g", USER, "-m", mode, path)
     notes = [
         (
             "New folders get mode 0750 and files 0640, reduced by the umask. They are owned by the "
@@ -39,7 +39,7 @@ def folder_bundle(request: PolicyRequest) -> PolicyBundle:
     return PolicyBundle(
         subject="store",
         about=f"the folder {request.target.path} of {request.where}",
-        steps=(PolicyStep(why=why, commands=(create, only_if(has_service, hand_over))),),
+        steps=(PolicyStep(why=why, commands=(create, only_if(can_set_owner, set_owner))),),
         notes=tuple(notes),
     )
 

@@ -20,21 +20,25 @@ OIDC_RESTORE_ROLE = "openbao-operator-restore"
 
 
 def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Accounts) -> PolicyRequest:
-    """The request for a document's cluster. `accounts` are the ServiceAccounts that the manager creates.
+    """Build the policy request for a document. `accounts` are the ServiceAccounts that the manager creates.
 
     Raises DocumentError for a document without `spec.backup`.
     """
-    backup, metadata = document.spec.backup, document.metadata
+    backup = document.spec.backup
+    metadata = document.metadata
     if backup is None:
         problem = Problem("spec.backup", "expected this field, which says where backups are stored")
         raise DocumentError(f"read the document {metadata.namespace}/{metadata.name}", [problem])
-    target, oidc, retention = backup.target, document.spec.self_init.oidc, backup.run_policy
+    target = backup.target
+    oidc = document.spec.self_init.oidc
+    retention = backup.run_policy
     if purpose is Purpose.PRUNE:
         retention = backup.policy
     if purpose is Purpose.COPY:
         if backup.copy is None:
             raise _without_copies(metadata.namespace, metadata.name)
-        target, retention = replace(backup.copy.target, path_prefix=target.path_prefix), None
+        target = replace(backup.copy.target, path_prefix=target.path_prefix)
+        retention = None
     if backup.job_template and backup.job_template.service_account_name:
         accounts = accounts._replace(backup=backup.job_template.service_account_name)
     request = PolicyRequest(
@@ -55,38 +59,49 @@ def request_of_document(document: OpenBaoCluster, purpose: Purpose, accounts: Ac
 
 
 def _restore_role_login(document: OpenBaoCluster) -> Auth | None:
-    """The JWT login with the cluster's role for restores, however backups log in. None without a role."""
-    oidc, backups = document.spec.self_init.oidc, document.login
+    """Return the JWT login for the cluster's restore role, whatever method backups use. None without one."""
+    oidc = document.spec.self_init.oidc
+    backup_login = document.login
     role = document.spec.restore.jwt_auth_role or (OIDC_RESTORE_ROLE if oidc.enabled else "")
     if not role:
         return None
-    if backups is not None and backups.method is AuthMethod.JWT and (backups.file or backups.secret):
+    if (
+        backup_login is not None
+        and backup_login.method is AuthMethod.JWT
+        and (backup_login.file or backup_login.secret)
+    ):
         # A machine has a token of its own, which a restore presents at the same mount.
-        return replace(backups, role=role)
+        return replace(backup_login, role=role)
     return Auth(method=AuthMethod.JWT, role=role, audience=oidc.audience)
 
 
 def request_of_target(
     document: OpenBaoCluster, name: str, purpose: Purpose, accounts: Accounts
 ) -> PolicyRequest:
-    """The request for one target. A secondary one gets copies, whose rights suffice for a fallback."""
-    there = document_at(document, name)
-    if name == PRIMARY or there.spec.backup is None:
-        return request_of_document(there, purpose, accounts)
+    """Build the policy request for the target `name`.
+
+    Backups to a secondary target get the permissions for copies, which also cover a fallback.
+    """
+    target_document = document_at(document, name)
+    if name == PRIMARY or target_document.spec.backup is None:
+        return request_of_document(target_document, purpose, accounts)
     if purpose not in {Purpose.BACKUP, Purpose.COPY}:
-        return replace(request_of_document(there, purpose, accounts), target_name=name)
-    return replace(
-        request_of_document(there, Purpose.BACKUP, accounts), purpose=Purpose.COPY, target_name=name
-    )
+        return replace(request_of_document(target_document, purpose, accounts), target_name=name)
+    request = request_of_document(target_document, Purpose.BACKUP, accounts)
+    return replace(request, purpose=Purpose.COPY, target_name=name)
 
 
 def request_of_run(settings: RunSettings, purpose: Purpose, accounts: Accounts) -> PolicyRequest:
-    """The request for the settings of a run. `accounts` are the ServiceAccounts of its pods."""
-    target, credentials, retention = settings.target, settings.credentials, settings.retention
+    """Build the policy request from a run's settings. `accounts` are the ServiceAccounts of its pods."""
+    target = settings.target
+    credentials = settings.credentials
+    retention = settings.retention
     if purpose is Purpose.COPY:
         if settings.copies is None:
             raise _without_copies(settings.namespace, settings.name)
-        target, credentials, retention = settings.copies.target, settings.copies.credentials, None
+        target = settings.copies.target
+        credentials = settings.copies.credentials
+        retention = None
     request = PolicyRequest(
         namespace=settings.namespace,
         name=settings.name,
@@ -109,9 +124,13 @@ def _without_copies(namespace: str, name: str) -> DocumentError:
 def _for(
     request: PolicyRequest, purpose: Purpose, accounts: Accounts, restore_login: Auth | None
 ) -> PolicyRequest:
-    """Restores have their own ServiceAccount and role, so that backups cannot restore."""
+    """Return the request with its purpose set, and with the identity that this purpose uses.
+
+    Restores have their own ServiceAccount and role, so that backups cannot restore.
+    """
     if purpose is Purpose.PRUNE:
-        # Its credentials are always in a Secret: backups have the same ServiceAccount, and every role of it.
+        # Pruning always uses keys from a Secret: backups share its ServiceAccount, and could assume its
+        # roles.
         return replace(request, purpose=purpose, keys=True, target=replace(request.target, role_arn=""))
     if purpose is not Purpose.RESTORE:
         return replace(request, purpose=purpose)
@@ -119,5 +138,6 @@ def _for(
     if auth is None and request.auth is not None:
         # An empty role is printed with the policy's name.
         auth = replace(request.auth, role="")
-    beside = request.token_subject
-    return replace(request, purpose=purpose, auth=auth, account=accounts.restore, beside=beside)
+    return replace(
+        request, purpose=purpose, auth=auth, account=accounts.restore, beside=request.token_subject
+    )

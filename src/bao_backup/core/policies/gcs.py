@@ -1,7 +1,7 @@
 """The policy bundle for Google Cloud Storage: roles, bindings, and the identity of the runs.
 
 Sources: Cloud Storage documentation, "IAM permissions for JSON methods" and "IAM Conditions" (a
-condition on an object's name never holds for listing, which is asked of the bucket); GKE
+condition on an object's name never matches a listing, which is a bucket operation); GKE
 documentation, "Authenticate to Google Cloud APIs from GKE workloads".
 """
 
@@ -38,35 +38,36 @@ class Grant(NamedTuple):
 
 
 def gcs_bundle(request: PolicyRequest) -> PolicyBundle:
-    """A role for objects below the prefix, further ones for certain names, and one for listing."""
+    """Build the steps for a role on objects below the prefix, roles for certain names, and a list role."""
     about = f"gs://{request.target.bucket}/{request.prefix}/ of {request.where}"
     steps = (_roles(request), _bindings(request), *_identity(request))
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
 def permissions(request: PolicyRequest) -> list[str]:
-    """The permissions for all objects below the prefix."""
+    """Return the permissions needed on all objects below the prefix."""
     return needed(_PERMISSIONS, request.operations.objects)
 
 
 def grants(request: PolicyRequest) -> list[Grant]:
-    """The role for all objects, then those that write and delete certain names."""
-    operations, all_objects = request.operations, permissions(request)
-    found = [Grant("", all_objects, _condition(request, "*"))]
-    for word, allowed, patterns in (
+    """Return the grant for all objects, followed by those that write and delete certain names."""
+    operations = request.operations
+    base_permissions = permissions(request)
+    role_grants = [Grant("", base_permissions, _condition(request, "*"))]
+    for suffix, allowed, patterns in (
         ("write", operations.named, operations.names),
         ("delete", {Operation.DELETE}, operations.marks),
     ):
-        more = [each for each in needed(_PERMISSIONS, allowed) if each not in all_objects]
-        if more and patterns:
-            found.append(
-                Grant(word, more, " || ".join(f"({_condition(request, each)})" for each in patterns))
-            )
-    return found
+        required = needed(_PERMISSIONS, allowed)
+        extra_permissions = [permission for permission in required if permission not in base_permissions]
+        if extra_permissions and patterns:
+            expression = " || ".join(f"({_condition(request, pattern)})" for pattern in patterns)
+            role_grants.append(Grant(suffix, extra_permissions, expression))
+    return role_grants
 
 
 def _condition(request: PolicyRequest, pattern: str) -> str:
-    """The condition for the names of a pattern. A second * in it stands for a time."""
+    """Translate an object name pattern into a CEL expression. A second * stands for a timestamp."""
     start, _, end = pattern.partition("*")
     parts = [f"resource.name.startsWith({_quoted(_objects(request) + start)})"]
     if "*" in end:
@@ -81,64 +82,67 @@ def _condition(request: PolicyRequest, pattern: str) -> str:
 def _roles(request: PolicyRequest) -> PolicyStep:
     def create(role: str, title: str, allowed: list[str]) -> str:
         return command(
-            *("gcloud", "iam", "roles", "create", role, "--project", _project(request)),
-            *("--title", title, "--permissions", ",".join(allowed)),
+            "gcloud",
+            "iam",
+            "roles",
+            "create",
+            role,
+            "--project",
+            _project(request),
+            "--title",
+            title,
+            "--permissions",
+            ",".join(allowed),
         )
 
-    what = f"bao-backup, {request.purpose}"
-    return PolicyStep(
-        why="Create roles with only the required permissions.",
-        commands=(
-            *(
-                create(_role(request, word and f"_{word}"), f"{what}, {word}" if word else what, allowed)
-                for word, allowed, _ in grants(request)
-            ),
-            create(LIST_ROLE, "bao-backup, list", ["storage.objects.list"]),
-        ),
-    )
+    base_title = f"bao-backup, {request.purpose}"
+    commands = []
+    for suffix, allowed, _ in grants(request):
+        title = f"{base_title}, {suffix}" if suffix else base_title
+        commands.append(create(_role(request, suffix), title, allowed))
+    commands.append(create(LIST_ROLE, "bao-backup, list", ["storage.objects.list"]))
+    return PolicyStep(why="Create roles with only the required permissions.", commands=tuple(commands))
 
 
 def _bindings(request: PolicyRequest) -> PolicyStep:
-    conditions = [
-        (f"store-{word}-condition.json", _role(request, f"_{word}"), f"{request.label}-{word}", expression)
-        if word
-        else (CONDITION, _role(request), request.label, expression)
-        for word, _, expression in grants(request)
-    ]
-
-    def bind(role: str, bound: str) -> str:
+    def bind(role: str, condition_option: str) -> str:
         return command(
-            *("gcloud", "storage", "buckets", "add-iam-policy-binding", f"gs://{request.target.bucket}"),
-            *("--member", f"serviceAccount:{_member(request)}"),
-            *("--role", f"projects/{_project(request)}/roles/{role}", bound),
+            "gcloud",
+            "storage",
+            "buckets",
+            "add-iam-policy-binding",
+            f"gs://{request.target.bucket}",
+            "--member",
+            f"serviceAccount:{_member(request)}",
+            "--role",
+            f"projects/{_project(request)}/roles/{role}",
+            condition_option,
         )
 
+    files = []
+    commands = []
+    for suffix, _, expression in grants(request):
+        file_name = f"store-{suffix}-condition.json" if suffix else CONDITION
+        title = f"{request.label}-{suffix}" if suffix else request.label
+        files.append(File(name=file_name, content={"title": title, "expression": expression}))
+        commands.append(bind(_role(request, suffix), f"--condition-from-file={file_name}"))
+    commands.append(bind(LIST_ROLE, "--condition=None"))
     why = "Bind the roles: the first for objects under the prefix, the second for listing the bucket."
-    if len(conditions) > 1:
+    if len(files) > 1:
         why = (
             "Bind the roles: the first for objects under the prefix, the last for listing the bucket, and "
             "the others for specific object names."
         )
-    return PolicyStep(
-        why=why,
-        files=tuple(
-            File(name=file, content={"title": title, "expression": condition})
-            for file, _, title, condition in conditions
-        ),
-        commands=(
-            *(bind(role, f"--condition-from-file={file}") for file, role, _, _ in conditions),
-            bind(LIST_ROLE, "--condition=None"),
-        ),
-    )
+    return PolicyStep(why=why, files=tuple(files), commands=tuple(commands))
 
 
 def _objects(request: PolicyRequest) -> str:
-    """The beginning of the names of the cluster's objects in conditions."""
+    """Return the resource name prefix of the cluster's objects, for IAM conditions."""
     return f"projects/_/buckets/{request.target.bucket}/objects/{request.prefix}/"
 
 
 def _quoted(text: str) -> str:
-    """The text as a literal of CEL, which takes the escapes of JSON."""
+    """Quote text as a CEL string literal. CEL accepts JSON's escapes."""
     return msgspec.json.encode(text).decode()
 
 
@@ -147,9 +151,15 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
         return ()
     project = _project(request)
     binding = command(
-        *("gcloud", "iam", "service-accounts", "add-iam-policy-binding", _member(request)),
-        *("--role", "roles/iam.workloadIdentityUser"),
-        *("--member", f"serviceAccount:{project}.svc.id.goog[{request.namespace}/{request.account}]"),
+        "gcloud",
+        "iam",
+        "service-accounts",
+        "add-iam-policy-binding",
+        _member(request),
+        "--role",
+        "roles/iam.workloadIdentityUser",
+        "--member",
+        f"serviceAccount:{project}.svc.id.goog[{request.namespace}/{request.account}]",
     )
     why = (
         "On GKE, allow pods of this ServiceAccount to use the Google service account. Set it as "
@@ -159,7 +169,7 @@ def _identity(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
-    found = [
+    notes = [
         (
             "Conditions require uniform bucket-level access. The list permission exposes all object "
             "names in the bucket, because Google checks it at the bucket level. To prevent that, give "
@@ -167,37 +177,38 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
     ]
     if request.target.kms_key:
-        found.append(
+        notes.append(
             "The KMS key is used by the Cloud Storage service agent, not by runs: gcloud storage "
             f"service-agent --authorize-cmek {request.target.kms_key}"
         )
     if request.purpose is Purpose.BACKUP:
-        found.append(
+        notes.append(
             "storage.objects.delete is needed for retention, and to replace the object from an earlier "
             "attempt of the same run."
         )
     if request.purpose is Purpose.COPY:
-        found.append(
+        notes.append(
             "storage.objects.delete is needed to replace a damaged copy, and to replicate unpin and accept."
         )
     if request.purpose is Purpose.RESTORE:
-        found.append("storage.objects.create is for the safety backup. Remove it if safetyBackup is false.")
+        notes.append("storage.objects.create is for the safety backup. Remove it if safetyBackup is false.")
     if request.purpose is Purpose.PRUNE:
-        found.append(
+        notes.append(
             "storage.objects.create is for the receipts of backups that the store did not delete, and to "
             "compare the clocks."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append(
+        notes.append(
             "The create permission is for receipts and check results, and delete is for damage records. "
             "Omit these roles if you only need list, show and download."
         )
-    return tuple(found)
+    return tuple(notes)
 
 
-def _role(request: PolicyRequest, what: str = "") -> str:
-    """The id of a custom role: 3 to 64 letters, digits, dots and underscores."""
-    name = f"bao_{request.purpose}{what}_{request.namespace}_{request.name}"
+def _role(request: PolicyRequest, suffix: str) -> str:
+    """Return the ID of a grant's custom role: 3 to 64 letters, digits, dots and underscores."""
+    purpose = f"{request.purpose}_{suffix}" if suffix else request.purpose
+    name = f"bao_{purpose}_{request.namespace}_{request.name}"
     return re.sub(r"[^A-Za-z0-9_.]", "_", name)[:64]
 
 
@@ -212,7 +223,7 @@ def _member(request: PolicyRequest) -> str:
 
 
 def gcs_rules(expiries: tuple[Expiry, ...]) -> dict[str, Any]:
-    """The lifecycle rules of a Google Cloud Storage bucket."""
+    """Build the lifecycle configuration of a Google Cloud Storage bucket."""
     return {
         "rule": [
             {
@@ -225,18 +236,11 @@ def gcs_rules(expiries: tuple[Expiry, ...]) -> dict[str, Any]:
 
 
 def gcs_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[PolicyStep, ...]:
-    """The step that sets the lifecycle rules of the bucket."""
+    """Build the step that sets the bucket's lifecycle rules, if there are any."""
     if not expiries:
         return ()
     update = command(
-        *(
-            "gcloud",
-            "storage",
-            "buckets",
-            "update",
-            f"gs://{request.target.bucket}",
-            f"--lifecycle-file={JSON}",
-        )
+        "gcloud", "storage", "buckets", "update", f"gs://{request.target.bucket}", f"--lifecycle-file={JSON}"
     )
     why = (
         "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want to "

@@ -1,7 +1,7 @@
-"""The policy bundle with lifecycle rules for the store, as close to the retention policy as rules can be.
+"""The policy bundle with lifecycle rules that approximate the retention policy.
 
-Rules only know age and prefix. The names of ordinary backups begin with the year, and those of other classes
-with the class, so that prefixes separate them.
+Rules match only on age and prefix. The names of ordinary backups start with the year, and those of other
+classes with the class, so prefixes can separate them.
 """
 
 from __future__ import annotations
@@ -17,37 +17,37 @@ from bao_backup.core.retention.policy import ClassPolicy
 from bao_backup.core.schedule.duration import format_duration
 from bao_backup.core.storage.facts import EXPIRES, EXPIRY_TAG
 
-#: The names of ordinary backups begin with one of these until the year 2099.
+#: The names of ordinary backups start with this until the year 2099.
 CENTURY = "20"
 _DAY = 24 * 3600
 
 
 def lifecycle_bundle(request: PolicyRequest) -> PolicyBundle:
-    """The lifecycle rules of the store, and notes on what they cannot express."""
-    expiries, unsaid = plan(request)
+    """Build the store's lifecycle rules, with notes on what they cannot express."""
+    expiries, limitations = plan(request)
     steps = load_policies(request.target.provider).lifecycle(request, expiries)
     return PolicyBundle(
         subject="lifecycle",
         about=request.where,
         steps=steps,
-        notes=(*unsaid, *_notes(request, expiries, steps)),
+        notes=(*limitations, *_notes(request, expiries, steps)),
     )
 
 
 def plan(request: PolicyRequest) -> tuple[tuple[Expiry, ...], tuple[str, ...]]:
-    """The parts of the retention policy that rules can express, and notes on the other parts."""
+    """Split the retention policy into expiry rules, and notes on what rules cannot express."""
     if request.retention is None:
         return (), ("There is no retention policy: all backups are kept, and no lifecycle rule expires any.",)
     expiries: list[Expiry] = []
-    unsaid: list[str] = []
+    limitations: list[str] = []
     classes: list[tuple[str, str, ClassPolicy]] = [("", CENTURY, request.retention)]
     if request.retention.pre_upgrade is not None:
         classes.append((f"-{PRE_UPGRADE_KIND}", f"{PRE_UPGRADE_KIND}-", request.retention.pre_upgrade))
-    for suffix, beginning, policy in classes:
-        whose = f"backups of the class {PRE_UPGRADE_KIND}" if suffix else "ordinary backups"
+    for suffix, name_prefix, policy in classes:
+        class_label = f"backups of the class {PRE_UPGRADE_KIND}" if suffix else "ordinary backups"
         if policy.max_age is not None and not policy.keep_rules:
             days = max(1, math.ceil(policy.max_age.total_seconds() / _DAY))
-            prefix = f"{request.prefix}/{beginning}"
+            prefix = f"{request.prefix}/{name_prefix}"
             expiries.append(
                 Expiry(
                     id=f"bao-backup-{request.namespace}-{request.name}{suffix}"[:255],
@@ -56,17 +56,17 @@ def plan(request: PolicyRequest) -> tuple[tuple[Expiry, ...], tuple[str, ...]]:
                     tagged=request.target.tags.get(EXPIRY_TAG) == EXPIRES,
                 )
             )
-        unsaid += _unsaid(policy, whose)
-    return tuple(expiries), tuple(unsaid)
+        limitations += _unsaid(policy, class_label)
+    return tuple(expiries), tuple(limitations)
 
 
 def _unsaid(policy: ClassPolicy, whose: str) -> Iterator[str]:
-    """Notes on what a rule by age and prefix cannot express."""
+    """Yield notes on the settings that a rule by age and prefix cannot express."""
     if policy.keep_rules:
         names = ", ".join(f"keep{name.capitalize()} {count}" for name, count, _ in policy.keep_rules)
-        beside = f" and maxAge {format_duration(policy.max_age)}" if policy.max_age else ""
+        max_age_clause = f" and maxAge {format_duration(policy.max_age)}" if policy.max_age else ""
         yield (
-            f"Lifecycle rules cannot express {names}{beside}: an age-based rule would delete backups "
+            f"Lifecycle rules cannot express {names}{max_age_clause}: an age-based rule would delete backups "
             f"that these settings keep. There is therefore no rule for {whose}; runs or bao-backup "
             "prune must apply retention."
         )

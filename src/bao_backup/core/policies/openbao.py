@@ -38,57 +38,59 @@ _WHY = {
 
 
 def server_bundle(request: PolicyRequest) -> PolicyBundle:
-    """The policy, followed by the steps for the document's login method."""
+    """Build the steps that write the server policy and set up the document's login method."""
     if request.purpose in {Purpose.VERIFY, Purpose.PRUNE, Purpose.COPY}:
         note = "No policy is needed: verify, list, show, download, prune and copy never contact the server."
         return PolicyBundle(subject="server", about=request.where, notes=(note,))
     policy = policy_name(request)
     file = File(name=f"{policy}.hcl", content=to_hcl(rules(request)))
     write = command("bao", "policy", "write", policy, file.name)
-    first = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
+    policy_step = PolicyStep(why="Write the policy.", files=(file,), commands=(_VAULT_AS_BAO, write))
     login = login_steps(request, policy) if request.auth else ()
-    return PolicyBundle(subject="server", about=request.where, steps=(first, *login), notes=_notes(request))
+    return PolicyBundle(
+        subject="server", about=request.where, steps=(policy_step, *login), notes=_notes(request)
+    )
 
 
 def policy_name(request: PolicyRequest) -> str:
-    """The name of the policy in the server."""
+    """Return the policy's name on the server."""
     return f"bao-{request.purpose}"
 
 
 def rules(request: PolicyRequest) -> dict[str, tuple[str, ...]]:
-    """Path -> capabilities: everything that a run needs. The policy `default` is not required."""
-    found: dict[str, tuple[str, ...]] = {}
+    """Return all capabilities that a run needs, by path. The `default` policy is not required."""
+    capabilities: dict[str, tuple[str, ...]] = {}
     if request.purpose is Purpose.BACKUP:
-        found[SNAPSHOT] = ("read",)
+        capabilities[SNAPSHOT] = ("read",)
     else:
         # Reading is for the safety backup, and for checking afterwards whose data the server holds.
-        found[SNAPSHOT] = ("read", "update")
+        capabilities[SNAPSHOT] = ("read", "update")
         if request.force:
-            found[FORCE] = ("update",)
-        found[LOOKUP] = ("read",)
-        found[MARKER] = ("update",)
-        found[MEMBERS] = ("read",)
+            capabilities[FORCE] = ("update",)
+        capabilities[LOOKUP] = ("read",)
+        capabilities[MARKER] = ("update",)
+        capabilities[MEMBERS] = ("read",)
     if request.auth is None or request.auth.method is not AuthMethod.TOKEN:
-        found[REVOKE] = ("update",)
+        capabilities[REVOKE] = ("update",)
     else:
-        found[LOOKUP] = ("read",)
+        capabilities[LOOKUP] = ("read",)
         if request.purpose is Purpose.BACKUP:
-            found[RENEW] = ("update",)
-    found[CAPABILITIES] = ("update",)
-    return found
+            capabilities[RENEW] = ("update",)
+    capabilities[CAPABILITIES] = ("update",)
+    return capabilities
 
 
 def to_hcl(rules_: Mapping[str, Sequence[str]]) -> str:
-    """The rules in HCL, as the server expects them."""
+    """Format ACL rules as an HCL policy, with a comment on each path."""
     blocks = []
     for path, capabilities in rules_.items():
-        words = ", ".join(f'"{each}"' for each in capabilities)
-        blocks.append(f'# {_WHY[path]}\npath "{path}" {{\n  capabilities = [{words}]\n}}')
+        quoted = ", ".join(f'"{capability}"' for capability in capabilities)
+        blocks.append(f'# {_WHY[path]}\npath "{path}" {{\n  capabilities = [{quoted}]\n}}')
     return "\n\n".join(blocks)
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
-    found = [
+    notes = [
         (
             "Run this in the root namespace, with permission to write policies and roles. If bao is "
             "not installed, the commands use vault."
@@ -100,26 +102,26 @@ def _notes(request: PolicyRequest) -> tuple[str, ...]:
         ),
     ]
     if request.purpose is Purpose.RESTORE:
-        found.append(
+        notes.append(
             "The read permission is for the safety backup, and for comparing the server with the backup "
             "afterwards. Without it, the outcome may remain unknown. Do not give this role to anyone "
             "permanently: anyone who can restore can replace every policy on the server."
         )
-        found.append(
+        notes.append(
             "secrets restore needs different permissions, which its --help lists. To restore an auth "
             "method with its restrictions, they include identity/entity-alias, identity/group-alias, "
             "identity/mfa/login-enforcement and sys/quotas."
         )
         if request.auth is not None and not request.auth.role:
-            found.append(
+            notes.append(
                 "The document has no role for restores, so configure this login in the OpenBaoRestore, or "
                 "log in and pass the token to restore --token-file. restore --kubernetes requires a role: "
                 "set spec.restore.jwtAuthRole, and print this policy again."
             )
         if not request.force:
-            found.append(f"A restore with force: true also needs {FORCE} (use --force to include it).")
+            notes.append(f"A restore with force: true also needs {FORCE} (use --force to include it).")
     if request.auth is None:
-        found.append("The document configures no login, so no role is printed.")
+        notes.append("The document configures no login, so no role is printed.")
     elif request.auth.method is AuthMethod.TOKEN:
-        found.append("A configured token is never revoked, so it needs no revoke permission.")
-    return tuple(found)
+        notes.append("A configured token is never revoked, so it needs no revoke permission.")
+    return tuple(notes)

@@ -15,11 +15,11 @@ _TOKEN_TTL = "768h"  # noqa: S105 - a duration
 
 
 def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
-    """The steps that give logins by the document's method this policy, and no other."""
+    """Build the steps that grant this policy, and no other, to logins with the document's auth method."""
     auth = request.auth
     if auth is None:
         return ()
-    steps = {
+    builders = {
         AuthMethod.JWT: _jwt,
         AuthMethod.KUBERNETES: _kubernetes,
         AuthMethod.APPROLE: _approle,
@@ -31,21 +31,27 @@ def login_steps(request: PolicyRequest, policy: str) -> tuple[PolicyStep, ...]:
         AuthMethod.GCP: _gcp,
         AuthMethod.TOKEN: _token,
     }
-    return steps[auth.method](request, auth, policy)
+    return builders[auth.method](request, auth, policy)
 
 
 def _jwt(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
-    mount, issuer = auth.mount, request.issuer or "<ISSUER>"
-    trust = [f"oidc_discovery_url={issuer}", f"bound_issuer={issuer}"]
+    mount = auth.mount
+    issuer = request.issuer or "<ISSUER>"
+    issuer_settings = [f"oidc_discovery_url={issuer}", f"bound_issuer={issuer}"]
     if request.issuer_ca:
-        trust.append(f"oidc_discovery_ca_pem=@{request.issuer_ca}")
+        issuer_settings.append(f"oidc_discovery_ca_pem=@{request.issuer_ca}")
     role = command(
-        *("bao", "write", f"auth/{mount}/role/{auth.role or policy}", "role_type=jwt", "user_claim=sub"),
-        *(f"bound_audiences={auth.audience or DEFAULT_AUDIENCE}", f"bound_subject={request.token_subject}"),
+        "bao",
+        "write",
+        f"auth/{mount}/role/{auth.role or policy}",
+        "role_type=jwt",
+        "user_claim=sub",
+        f"bound_audiences={auth.audience or DEFAULT_AUDIENCE}",
+        f"bound_subject={request.token_subject}",
         *_token_parameters(request, policy),
     )
     return (
-        _mount(auth, command("bao", "write", f"auth/{mount}/config", *trust)),
+        _mount(auth, command("bao", "write", f"auth/{mount}/config", *issuer_settings)),
         PolicyStep(
             why="Create the role, restricted to tokens with this subject and audience.",
             commands=(role,),
@@ -57,9 +63,13 @@ def _kubernetes(request: PolicyRequest, auth: Auth, policy: str) -> tuple[Policy
     mount = auth.mount
     config = command("bao", "write", f"auth/{mount}/config", "kubernetes_host=https://kubernetes.default.svc")
     role = command(
-        *("bao", "write", f"auth/{mount}/role/{auth.role or policy}"),
-        *(f"audience={auth.audience or DEFAULT_AUDIENCE}", f"bound_service_account_names={request.account}"),
-        *(f"bound_service_account_namespaces={request.namespace}", *_token_parameters(request, policy)),
+        "bao",
+        "write",
+        f"auth/{mount}/role/{auth.role or policy}",
+        f"audience={auth.audience or DEFAULT_AUDIENCE}",
+        f"bound_service_account_names={request.account}",
+        f"bound_service_account_namespaces={request.namespace}",
+        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this ServiceAccount. The server validates each token with the API "
@@ -115,8 +125,12 @@ def _ldap(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, 
 
 def _cert(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     role = command(
-        *("bao", "write", f"auth/{auth.mount}/certs/{auth.role or policy}", "certificate=@<CA_FILE>"),
-        *("allowed_common_names=<COMMON_NAME>", *_token_parameters(request, policy)),
+        "bao",
+        "write",
+        f"auth/{auth.mount}/certs/{auth.role or policy}",
+        "certificate=@<CA_FILE>",
+        "allowed_common_names=<COMMON_NAME>",
+        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to certificates from this CA with this common name, so that renewed "
@@ -133,7 +147,10 @@ def _aws(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
         settings += [f"sts_region={auth.region}", f"sts_endpoint=https://sts.{auth.region}.{domain}"]
     config = [command("bao", "write", f"auth/{auth.mount}/config/client", *settings)] if settings else []
     role = command(
-        *("bao", "write", f"auth/{auth.mount}/role/{auth.role or policy}", "auth_type=iam"),
+        "bao",
+        "write",
+        f"auth/{auth.mount}/role/{auth.role or policy}",
+        "auth_type=iam",
         f"bound_iam_principal_arn={role_arn(request) or '<ROLE_ARN>'}",
         *_token_parameters(request, policy),
     )
@@ -149,8 +166,11 @@ def _azure(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
         "bao", "write", f"auth/{auth.mount}/config", "tenant_id=<TENANT>", f"resource={auth.audience}"
     )
     role = command(
-        *("bao", "write", f"auth/{auth.mount}/role/{auth.role or policy}"),
-        *("bound_service_principal_ids=<OBJECT_ID>", *_token_parameters(request, policy)),
+        "bao",
+        "write",
+        f"auth/{auth.mount}/role/{auth.role or policy}",
+        "bound_service_principal_ids=<OBJECT_ID>",
+        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this managed identity or application by its object ID in Microsoft "
@@ -161,8 +181,13 @@ def _azure(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
 
 def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     role = command(
-        *("bao", "write", f"auth/{auth.mount}/role/{auth.role or policy}", "type=iam", "max_jwt_exp=1h"),
-        *("bound_service_accounts=<SERVICE_ACCOUNT>", *_token_parameters(request, policy)),
+        "bao",
+        "write",
+        f"auth/{auth.mount}/role/{auth.role or policy}",
+        "type=iam",
+        "max_jwt_exp=1h",
+        "bound_service_accounts=<SERVICE_ACCOUNT>",
+        *_token_parameters(request, policy),
     )
     why = (
         "Create the role, restricted to this Google Cloud service account. To look it up, the server needs "
@@ -174,8 +199,14 @@ def _gcp(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, .
 def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep, ...]:
     lifetime = "-ttl" if request.purpose is Purpose.RESTORE else "-period"
     create = command(
-        *("bao", "token", "create", "-orphan", "-no-default-policy", f"-policy={policy}"),
-        *(f"{lifetime}={_TOKEN_TTL}", "-field=token"),
+        "bao",
+        "token",
+        "create",
+        "-orphan",
+        "-no-default-policy",
+        f"-policy={policy}",
+        f"{lifetime}={_TOKEN_TTL}",
+        "-field=token",
     )
     if request.purpose is Purpose.RESTORE:
         why = (
@@ -194,13 +225,14 @@ def _token(request: PolicyRequest, auth: Auth, policy: str) -> tuple[PolicyStep,
 
 
 def _secret_of(request: PolicyRequest) -> str:
-    """Where credentials belong. Those of a restore must never replace those of the backups."""
+    """Describe where to store the credentials. A restore's must never replace those of backups."""
     if request.purpose is Purpose.RESTORE:
         return "a separate Secret for restores (never the one for backups)"
     return "the run's Secret"
 
 
 def _mount(auth: Auth, *configure: str) -> PolicyStep:
+    """Build the step that enables and configures the auth method, unless it is already enabled."""
     enable = command("bao", "auth", "enable", f"-path={auth.mount}", auth.method)
     # A method that exists may serve other logins, so its configuration must not be replaced.
     is_missing = f"! {command('bao', 'read', f'sys/auth/{auth.mount}')} > /dev/null 2>&1"
@@ -209,7 +241,10 @@ def _mount(auth: Auth, *configure: str) -> PolicyStep:
 
 
 def _token_parameters(request: PolicyRequest, policy: str) -> tuple[str, ...]:
-    """A token is valid as long as a run may take: an expired one could not be revoked at the end."""
+    """Return a role's token settings: only this policy, and a TTL as long as a run may take.
+
+    A token that expired earlier could not be revoked at the end of the run.
+    """
     ttl = f"{max(1, math.ceil(request.seconds / 60))}m"
     return (
         f"token_policies={policy}",

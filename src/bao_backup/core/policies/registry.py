@@ -12,7 +12,7 @@ from bao_backup.core.policies.stores import load_policies
 
 
 def store_bundle(request: PolicyRequest) -> PolicyBundle:
-    """The least rights in the target's store."""
+    """Build the least-privilege bundle for the target's store."""
     return load_policies(request.target.provider).rights(request)
 
 

@@ -1,4 +1,4 @@
-"""A request for a policy bundle: the cluster, and the purpose of the rights."""
+"""The input for a policy bundle: the cluster, the purpose, and the store operations that it needs."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ _RECEIPTS = ("*.snap.json", "*.snap.age.json")
 
 
 class Purpose(StrEnum):
-    """The purpose of the rights."""
+    """What the permissions are for."""
 
     #: A run: it backs up, removes abandoned uploads, verifies, and applies retention.
     BACKUP = "backup"
@@ -30,18 +30,18 @@ class Purpose(StrEnum):
     RESTORE = "restore"
     #: Runs that apply the retention, with credentials of their own.
     PRUNE = "prune"
-    #: Runs that copy backups: their rights in the second target.
+    #: Runs that copy backups: their permissions in the second target.
     COPY = "copy"
     #: Commands that read backups, and record what they found: list, show, download, verify, prove, drill.
     VERIFY = "verify"
 
 
 class Operation(Enum):
-    """What runs do with the objects of a store. Listing is always one of them."""
+    """An operation of runs on a store's objects. Listing is always needed, so it has no member."""
 
     #: Uploading a backup, perhaps in parts.
     UPLOAD = auto()
-    #: Replacing the object of an earlier start of the same run.
+    #: Replacing the object of an earlier attempt of the same run.
     REPLACE = auto()
     #: Writing a small object, such as a receipt.
     WRITE = auto()
@@ -58,29 +58,33 @@ Permissions: TypeAlias = Mapping[str, AbstractSet[Operation]]
 
 
 class Operations(NamedTuple):
-    """The operations of one purpose."""
+    """The store operations that one purpose needs, and the objects that they apply to."""
 
     #: On all objects below the prefix.
     objects: AbstractSet[Operation]
-    #: Also on those with these names below the prefix.
+    #: Allowed only on the objects below the prefix that match `restricted_patterns`.
     named: AbstractSet[Operation] = frozenset()
     names: tuple[str, ...] = ()
-    #: Names that may be deleted, too.
+    #: Patterns of further objects that may be deleted.
     marks: tuple[str, ...] = ()
 
     @property
     def all(self) -> AbstractSet[Operation]:
         """The operations on any of the objects."""
-        return self.objects | self.named | ({Operation.DELETE} if self.marks else set())
+        deletes = {Operation.DELETE} if self.marks else set()
+        return self.objects | self.named | deletes
 
 
 def needed(permissions: Permissions, operations: AbstractSet[Operation]) -> list[str]:
-    """The permissions that these operations need."""
-    return [permission for permission, by in permissions.items() if by & operations]
+    """Return the permissions that any of these operations needs."""
+    return [permission for permission, needed_by in permissions.items() if needed_by & operations]
 
 
 def _statements(*kinds: str) -> tuple[str, ...]:
-    """Their names beside plain and encrypted backups: Google allows too few conditions for two lists."""
+    """Return the name patterns of these kinds of attestation.
+
+    Each covers both plain and encrypted backups, because Google allows too few conditions for two lists.
+    """
     return tuple(f"*.{kind}-*.json" for kind in kinds)
 
 
@@ -92,7 +96,7 @@ class Accounts(NamedTuple):
 
 
 class PolicyRequest(Value, frozen=True, kw_only=True):
-    """A cluster's target and login, and the purpose of the rights."""
+    """A cluster's target and login, and the purpose of the permissions."""
 
     purpose: Purpose = Purpose.BACKUP
     namespace: str
@@ -123,7 +127,7 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
     project: str = ""
     #: The name of a secondary target.
     target_name: str = ""
-    #: Whether the rights include restores with `force`.
+    #: Whether the permissions include restores with `force`.
     force: bool = False
 
     @property
@@ -145,35 +149,36 @@ class PolicyRequest(Value, frozen=True, kw_only=True):
         if self.purpose not in {Purpose.BACKUP, Purpose.COPY} or self.retention is None:
             return False
         classes = (self.retention, self.retention.pre_upgrade)
-        return any(each is not None and bool(each.has_limit or each.keep_rules) for each in classes)
+        return any(policy is not None and bool(policy.has_limit or policy.keep_rules) for policy in classes)
 
     @property
     def operations(self) -> Operations:
-        """What the runs do in the store."""
-        options = {Operation.TAG} if self.target.tags else set()
-        options |= {Operation.LOCK} if self.target.object_lock else set()
-        write = {Operation.WRITE, *options}
+        """The store operations that runs of this purpose need."""
+        write = {Operation.WRITE}
+        if self.target.tags:
+            write.add(Operation.TAG)
+        if self.target.object_lock:
+            write.add(Operation.LOCK)
         locked = self.target.object_lock or (self.target.s3 and self.target.s3.object_lock)
-        # Who deletes must see locks, also those that the bucket sets without the document's word.
+        # Deleting requires reading locks, including bucket defaults that the document does not mention.
         read = {Operation.READ, Operation.READ_LOCK} if locked or self.drops else {Operation.READ}
         if self.purpose is Purpose.VERIFY:
-            # No pin and no mark of a loss or a fork is among these names, nor the end of one.
+            # These patterns allow neither creating nor removing a pin, or a `shrunk` or `forked` mark.
             results = _statements("verified", "damaged", "opened", "drilled")
             return Operations({Operation.READ}, write, (*_RECEIPTS, *results), _statements("damaged"))
         if self.purpose is Purpose.PRUNE:
-            # A small object shows the store's clock. A backup that stays after all gets its receipt back.
+            # A probe reads the store's clock. A backup that could not be deleted gets its receipt back.
             names = (*_RECEIPTS, ".bao-backup-check-*")
             return Operations({*read, Operation.DELETE}, write, names)
         # A restore reads the backup, and writes a safety backup like any run. A copy replaces a damaged one.
         replaces = {Operation.REPLACE} if self.purpose in {Purpose.BACKUP, Purpose.COPY} else set()
-        drops = {Operation.DELETE} if self.drops else set()
+        deletes = {Operation.DELETE} if self.drops else set()
         # A copy repeats `accept` and `unpin`.
         marks = _statements("pinned", "shrunk", "forked") if self.purpose is Purpose.COPY else ()
-        return Operations({Operation.UPLOAD, *read, *replaces, *drops, *write}, marks=marks)
+        return Operations({Operation.UPLOAD, *read, *replaces, *deletes, *write}, marks=marks)
 
     @property
     def where(self) -> str:
         """The cluster and the purpose, for the title of a bundle."""
-        return f"{self.namespace}/{self.name}, for {self.purpose}" + (
-            f", target {self.target_name}" if self.target_name else ""
-        )
+        target = f", target {self.target_name}" if self.target_name else ""
+        return f"{self.namespace}/{self.name}, for {self.purpose}{target}"

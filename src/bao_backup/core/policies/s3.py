@@ -1,11 +1,7 @@
-"""The policy bundle for S3: the policy, the trust policy of the role, and the commands.
+"""The policy bundles for AWS and MinIO: access policy, trust policy, lifecycle rules, and their commands.
 
 Sources: IAM User Guide, "Create a role for OpenID Connect federation"; Amazon EKS User Guide, "EKS Pod
-Identity"; MinIO documentation, "mc admin policy".
-
-The lifecycle rules of a bucket on S3.
-
-Source: Amazon S3 User Guide, "Lifecycle configuration elements".
+Identity"; Amazon S3 User Guide, "Lifecycle configuration elements"; MinIO documentation, "mc admin policy".
 """
 
 from __future__ import annotations
@@ -39,7 +35,7 @@ _S3 = "http://s3.amazonaws.com/doc/2006-03-01/"
 
 
 def s3_rules(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> list[dict[str, Any]]:
-    """The lifecycle rules of an S3 bucket. On AWS, one of them removes abandoned uploads."""
+    """Build the lifecycle rules of an S3 bucket. On AWS, one of them removes abandoned uploads."""
     rules: list[dict[str, Any]] = [
         {
             "ID": expiry.id,
@@ -68,7 +64,7 @@ def _filter(expiry: Expiry) -> dict[str, Any]:
 
 
 def s3_xml(rules: list[dict[str, Any]]) -> str:
-    """The rules as XML, as the API expects them."""
+    """Format lifecycle rules as the XML of the S3 API."""
     lines = [f'<LifecycleConfiguration xmlns="{_S3}">']
     for rule in rules:
         lines += ["  <Rule>", *(f"    {_element(name, value)}" for name, value in rule.items()), "  </Rule>"]
@@ -76,17 +72,23 @@ def s3_xml(rules: list[dict[str, Any]]) -> str:
 
 
 def abandoned_after(request: PolicyRequest) -> int:
-    """Days after which an unfinished upload is surely abandoned: 1 to 7."""
+    """Return the days after which an unfinished upload counts as abandoned: the run's deadline, 1 to 7."""
     return min(7, max(1, math.ceil(request.seconds / _DAY)))
 
 
 def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[PolicyStep, ...]:
-    """The steps that set the lifecycle rules of the bucket."""
-    rules, bucket = s3_rules(request, expiries), request.target.bucket
+    """Build the steps that set the bucket's lifecycle rules."""
+    rules = s3_rules(request, expiries)
+    bucket = request.target.bucket
     if is_amazon(request):
         put = command(
-            *("aws", "s3api", "put-bucket-lifecycle-configuration", "--bucket", bucket),
-            *("--lifecycle-configuration", f"file://{JSON}"),
+            "aws",
+            "s3api",
+            "put-bucket-lifecycle-configuration",
+            "--bucket",
+            bucket,
+            "--lifecycle-configuration",
+            f"file://{JSON}",
         )
         why = (
             "Set the bucket's lifecycle rules. This replaces all existing rules, so add any that you want "
@@ -94,7 +96,7 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[
         )
         return (PolicyStep(why=why, files=(File(name=JSON, content={"Rules": rules}),), commands=(put,)),)
     expiry = f"stale_uploads_expiry={24 * abandoned_after(request)}h"
-    stale = command("mc", "admin", "config", "set", "<ALIAS>", "api", expiry)
+    set_stale_expiry = command("mc", "admin", "config", "set", "<ALIAS>", "api", expiry)
     steps = []
     if rules:
         files = (File(name=JSON, content={"Rules": rules}), File(name=XML, content=s3_xml(rules)))
@@ -108,29 +110,29 @@ def s3_lifecycle(request: PolicyRequest, expiries: tuple[Expiry, ...]) -> tuple[
         "MinIO has no lifecycle rule for abandoned uploads. It removes them automatically, after one day "
         "by default."
     )
-    return (*steps, PolicyStep(why=why, commands=(stale,)))
+    return (*steps, PolicyStep(why=why, commands=(set_stale_expiry,)))
 
 
 def _element(name: str, value: Any) -> str:
     if isinstance(value, list):  # XML repeats the element, under its singular name
-        return "".join(_element(name.removesuffix("s"), each) for each in value)
+        return "".join(_element(name.removesuffix("s"), item) for item in value)
     if isinstance(value, dict):
-        inner = "".join(_element(*each) for each in value.items())
+        inner = "".join(_element(tag, child) for tag, child in value.items())
         return f"<{name}>{inner}</{name}>"
     return f"<{name}>{escape(str(value))}</{name}>"
 
 
 def s3_bundle(request: PolicyRequest) -> PolicyBundle:
-    """The bundle for AWS, or for MinIO if the target has another endpoint."""
+    """Build the access policy bundle for AWS, or for MinIO if the target has another endpoint."""
     steps = _aws_steps(request) if is_amazon(request) else _minio_steps(request)
     about = f"s3://{request.target.bucket}/{request.prefix}/ of {request.where}"
     return PolicyBundle(subject="store", about=about, steps=steps, notes=_notes(request))
 
 
 def web_identity_trust(request: PolicyRequest) -> dict[str, Any]:
-    """The role's trust policy: only this ServiceAccount, with a token of the cluster's issuer.
+    """Build the trust policy that admits only this ServiceAccount, with a token of the cluster's issuer.
 
-    For a restore, the ServiceAccount of backups stays: both use the target's role.
+    For a restore, it also admits the ServiceAccount of backups, because both use the target's role.
     """
     issuer = request.issuer.removeprefix("https://").rstrip("/") or "<ISSUER-HOST>"
     provider = f"arn:{partition(request)}:iam::{_account(request)}:oidc-provider/{issuer}"
@@ -140,7 +142,7 @@ def web_identity_trust(request: PolicyRequest) -> dict[str, Any]:
 
 
 def pod_identity_trust(request: PolicyRequest) -> dict[str, Any]:
-    """The role's trust policy for EKS Pod Identity: only pods of this ServiceAccount."""
+    """Build the trust policy for EKS Pod Identity, which admits only pods of this ServiceAccount."""
     tags = {
         "aws:RequestTag/kubernetes-namespace": request.namespace,
         "aws:RequestTag/kubernetes-service-account": request.account,
@@ -153,8 +155,15 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
     policy = File(name=POLICY, content=aws_policy(request))
     if request.keys or request.purpose is Purpose.VERIFY:
         attach = command(
-            *("aws", "iam", "put-user-policy", "--user-name", "<USER>"),
-            *("--policy-name", request.label, "--policy-document", f"file://{POLICY}"),
+            "aws",
+            "iam",
+            "put-user-policy",
+            "--user-name",
+            "<USER>",
+            "--policy-name",
+            request.label,
+            "--policy-document",
+            f"file://{POLICY}",
         )
         return (
             PolicyStep(
@@ -165,8 +174,15 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
         )
     role = role_arn(request).rpartition("/")[2] or "<ROLE>"
     attach = command(
-        *("aws", "iam", "put-role-policy", "--role-name", role),
-        *("--policy-name", request.label, "--policy-document", f"file://{POLICY}"),
+        "aws",
+        "iam",
+        "put-role-policy",
+        "--role-name",
+        role,
+        "--policy-name",
+        request.label,
+        "--policy-document",
+        f"file://{POLICY}",
     )
     return (
         _role_step(request, role),
@@ -175,30 +191,52 @@ def _aws_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _role_step(request: PolicyRequest, role: str) -> PolicyStep:
-    by_web = bool(role_arn(request))
-    trust = web_identity_trust(request) if by_web else pod_identity_trust(request)
+    """Build the step that lets the ServiceAccount assume the role, by web identity or EKS Pod Identity."""
+    uses_web_identity = bool(role_arn(request))
+    trust = web_identity_trust(request) if uses_web_identity else pod_identity_trust(request)
     # arn:aws:iam::ACCOUNT:role/PATH/NAME
     path = role_arn(request).partition(":role/")[2].rpartition("/")[0]
+    path_option = ("--path", f"/{path}/") if path else ()
     create = command(
-        *("aws", "iam", "create-role", "--role-name", role, *(("--path", f"/{path}/") if path else ())),
-        *("--assume-role-policy-document", f"file://{TRUST}"),
+        "aws",
+        "iam",
+        "create-role",
+        "--role-name",
+        role,
+        *path_option,
+        "--assume-role-policy-document",
+        f"file://{TRUST}",
     )
     file = File(name=TRUST, content=trust)
-    if by_web and request.beside:
+    if uses_web_identity and request.beside:
         why = "Allow the ServiceAccounts for restores and for backups to assume the role."
         update = command(
-            *("aws", "iam", "update-assume-role-policy", "--role-name", role),
-            *("--policy-document", f"file://{TRUST}"),
+            "aws",
+            "iam",
+            "update-assume-role-policy",
+            "--role-name",
+            role,
+            "--policy-document",
+            f"file://{TRUST}",
         )
         return PolicyStep(why=why, files=(file,), commands=(update,))
-    if by_web:
+    if uses_web_identity:
         why = "Allow this ServiceAccount to assume the role, using the AWS token of its pods."
         return PolicyStep(why=why, files=(file,), commands=(create,))
     why = "Allow pods of this ServiceAccount to assume the role through EKS Pod Identity."
     arn = f"arn:{partition(request)}:iam::{_account(request)}:role/{role}"
     associate = command(
-        *("aws", "eks", "create-pod-identity-association", "--cluster-name", "<EKS-CLUSTER>"),
-        *("--namespace", request.namespace, "--service-account", request.account, "--role-arn", arn),
+        "aws",
+        "eks",
+        "create-pod-identity-association",
+        "--cluster-name",
+        "<EKS-CLUSTER>",
+        "--namespace",
+        request.namespace,
+        "--service-account",
+        request.account,
+        "--role-arn",
+        arn,
     )
     return PolicyStep(why=why, files=(file,), commands=(create, associate))
 
@@ -219,56 +257,59 @@ def _minio_steps(request: PolicyRequest) -> tuple[PolicyStep, ...]:
 
 
 def _notes(request: PolicyRequest) -> tuple[str, ...]:
-    found = []
+    notes = []
     if request.purpose is Purpose.BACKUP and not request.drops:
-        found.append(
+        notes.append(
             "There is no retention policy, so runs get no delete permission. If an uploaded backup turns "
             "out to be damaged, it is reported and left without a receipt."
         )
     if request.purpose is Purpose.RESTORE:
-        found.append(
+        notes.append(
             "The write permissions are for the safety backup. With safetyBackup: false, s3:GetObject and "
             "s3:ListBucket are enough."
         )
     if request.purpose is Purpose.VERIFY:
-        found.append(
+        notes.append(
             "The Receipts statement allows writing missing receipts and check results. The Holds "
             "statement allows deleting a damage record that a check has disproved. Remove both statements "
             "if you only need list, show and download."
         )
     if request.purpose is Purpose.PRUNE:
-        found.append(
+        notes.append(
             "The write permission is for small objects: one that is used to read the store's clock, and "
             "the receipts of backups that the store did not delete."
         )
-    by_place = not role_arn(request) and not request.keys and request.purpose is not Purpose.VERIFY
-    if is_amazon(request) and by_place:
-        found.append("An instance role or ECS task role needs the same policy, but a different trust policy.")
+    uses_ambient_identity = (
+        not role_arn(request) and not request.keys and request.purpose is not Purpose.VERIFY
+    )
+    if is_amazon(request) and uses_ambient_identity:
+        notes.append("An instance role or ECS task role needs the same policy, but a different trust policy.")
     if request.target.kms_key and is_amazon(request):
-        found.append("The KMS key policy must allow access through IAM policies, or name the role.")
+        notes.append("The KMS key policy must allow access through IAM policies, or name the role.")
     elif is_amazon(request) and not (request.target.s3 and request.target.s3.sse is Encryption.AES256):
-        found.append(
+        notes.append(
             "If the bucket's default encryption uses a customer managed KMS key, you also need "
             "kms:GenerateDataKey and kms:Decrypt on that key. Set s3.sse and s3.kmsKeyId to include them "
             "in this policy."
         )
     if not is_amazon(request):
-        found.append(
+        notes.append(
             "The commands are for MinIO. Other stores with IAM policies accept the same policy document; "
             "see their documentation. If such a store denies access to missing objects, as Ceph did until "
             "2026, remove the condition from the List statement."
         )
-        if any(mark in request.prefix for mark in "*?"):
-            found.append("MinIO treats * and ? in the prefix as wildcards.")
+        if any(wildcard in request.prefix for wildcard in "*?"):
+            notes.append("MinIO treats * and ? in the prefix as wildcards.")
     elif any(ord(character) > 0xFF for character in request.prefix):
-        found.append(
+        notes.append(
             "The prefix has characters that an AWS policy cannot contain. They are replaced with ?, which "
             "matches any character."
         )
-    return tuple(found)
+    return tuple(notes)
 
 
 def _account(request: PolicyRequest) -> str:
+    """Return the AWS account ID in the role's ARN, or a placeholder."""
     parts = role_arn(request).split(":")
     return parts[4] if len(parts) > 5 and parts[4] else "<ACCOUNT>"
 

@@ -1,4 +1,4 @@
-"""The rights of a run in an S3 bucket, as an IAM policy for AWS or MinIO.
+"""The permissions of a run in an S3 bucket, as an IAM policy for AWS or MinIO.
 
 Sources: AWS Service Authorization Reference, "Actions, resources, and condition keys for Amazon S3";
 Amazon S3 User Guide, "Multipart upload API and permissions"; AWS KMS Developer Guide, "Condition keys".
@@ -18,18 +18,18 @@ from bao_backup.core.storage.providers.s3 import DEFAULT_REGION
 VERSION = "2012-10-17"
 #: With this annotation of a ServiceAccount, EKS gives its pods a token for the role.
 IRSA = "eks.amazonaws.com/role-arn"
-#: The beginning of a region's name -> its partition, and the domain of that.
+#: A region name's prefix -> the name and domain of its partition.
 _PARTITIONS = {
     "cn-": ("aws-cn", "amazonaws.com.cn"),
     "eusc-": ("aws-eusc", "amazonaws.eu"),
     "us-gov-": ("aws-us-gov", "amazonaws.com"),
     "": ("aws", "amazonaws.com"),
 }
-#: What a policy can hold (IAM API Reference, the pattern of PolicyDocument), and how it writes
-#: characters that mean something to it (IAM User Guide, "IAM policy elements: variables").
+#: Characters that a policy cannot contain (IAM API Reference, the pattern of PolicyDocument), and those that
+#: must be escaped (IAM User Guide, "IAM policy elements: variables").
 _BEYOND = re.compile(r"[^\x20-\xff]")
 _SPECIAL = re.compile(r"[*?$]")
-#: The actions on single objects. Who locks must read locks, too: the bucket's own may be longer.
+#: The actions on single objects. Setting a lock also requires reading it: the bucket's default may be longer.
 _ACTIONS: Permissions = {
     "s3:PutObject": {Operation.UPLOAD, Operation.WRITE},
     "s3:GetObject": {Operation.READ},
@@ -46,18 +46,18 @@ Statement = dict[str, Any]
 
 
 def is_amazon(request: PolicyRequest) -> bool:
-    """Whether the target is Amazon S3, and not another store with the S3 API."""
+    """Return whether the target is Amazon S3 rather than an S3-compatible store."""
     host = urlsplit(request.target.endpoint).hostname or ""
     return not host or host.endswith(tuple(f".{domain}" for _, domain in _PARTITIONS.values()))
 
 
 def role_arn(request: PolicyRequest) -> str:
-    """The role that runs assume by web identity: the target's, or that of IRSA's annotation. May be empty."""
+    """Return the role that runs assume by web identity, from the target or the IRSA annotation, or ""."""
     return request.target.role_arn or request.annotations.get(IRSA, "")
 
 
 def partition(request: PolicyRequest) -> str:
-    """The first part of ARNs, from the role if there is one, or else from the region."""
+    """Return the AWS partition for ARNs, from the role if there is one, or else from the region."""
     parts = role_arn(request).split(":")
     if len(parts) > 2 and parts[0] == "arn" and parts[1].startswith("aws"):
         return parts[1]
@@ -65,22 +65,24 @@ def partition(request: PolicyRequest) -> str:
 
 
 def partition_of(region: str) -> tuple[str, str]:
-    """The name and the domain of the region's partition."""
-    return next(found for beginning, found in _PARTITIONS.items() if region.startswith(beginning))
+    """Return the name and the domain of a region's partition."""
+    return next(
+        name_and_domain for prefix, name_and_domain in _PARTITIONS.items() if region.startswith(prefix)
+    )
 
 
 def aws_policy(request: PolicyRequest) -> dict[str, Any]:
-    """The least rights of the runs' role or user on AWS."""
+    """Build the least-privilege IAM policy for the runs' role or user on AWS."""
     statements = _statements(request, f"arn:{partition(request)}:s3:::", _escaped, _ACTIONS)
     return _policy([*statements, *_encryption(request)])
 
 
 def minio_policy(request: PolicyRequest) -> dict[str, Any]:
-    """The same policy for MinIO. With a role, it is limited to tokens of this ServiceAccount.
+    """Build the least-privilege policy for MinIO. With a role, it only admits this ServiceAccount's tokens.
 
-    MinIO needs no right to set tags, and manages the rights to its KMS separately.
+    MinIO requires no permission to set tags, and manages access to its KMS separately.
     """
-    actions = {action: by for action, by in _ACTIONS.items() if Operation.TAG not in by}
+    actions = {action: needed_by for action, needed_by in _ACTIONS.items() if Operation.TAG not in needed_by}
     statements = _statements(request, "arn:aws:s3:::", lambda text: text, actions)
     if request.target.role_arn:
         for statement in statements:
@@ -92,31 +94,32 @@ def minio_policy(request: PolicyRequest) -> dict[str, Any]:
 def _statements(
     request: PolicyRequest, arn: str, escaped: Callable[[str], str], actions: Permissions
 ) -> list[Statement]:
-    bucket, prefix = f"{arn}{request.target.bucket}", escaped(request.prefix)
+    bucket_arn = f"{arn}{request.target.bucket}"
+    prefix = escaped(request.prefix)
     operations = request.operations
-    found = [_allow("Backups", needed(actions, operations.objects), f"{bucket}/{prefix}/*")]
+    statements = [_allow("Backups", needed(actions, operations.objects), f"{bucket_arn}/{prefix}/*")]
     if operations.named:
-        named = [f"{bucket}/{prefix}/{each}" for each in operations.names]
-        found.append(_allow("Receipts", needed(actions, operations.named), *named))
+        writable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.names]
+        statements.append(_allow("Receipts", needed(actions, operations.named), *writable_arns))
     if operations.marks:
-        marks = [f"{bucket}/{prefix}/{each}" for each in operations.marks]
-        found.append(_allow("Holds", needed(actions, {Operation.DELETE}), *marks))
-    listing = _allow("List", ["s3:ListBucket"], bucket)
-    # Amazon also requires this right, with the key as the prefix, to report a missing key.
+        deletable_arns = [f"{bucket_arn}/{prefix}/{pattern}" for pattern in operations.marks]
+        statements.append(_allow("Holds", needed(actions, {Operation.DELETE}), *deletable_arns))
+    listing = _allow("List", ["s3:ListBucket"], bucket_arn)
+    # Amazon also requires this permission, with the key as the prefix, to report a missing key.
     listing["Condition"] = {"StringLike": {"s3:prefix": [f"{prefix}/*"]}}
-    found.append(listing)
+    statements.append(listing)
     if Operation.UPLOAD in operations.objects:
-        # This applies to the whole bucket: MinIO does not find the right for a folder.
-        found.append(_allow("Leftovers", ["s3:ListBucketMultipartUploads"], bucket))
-    return found
+        # This applies to the whole bucket: MinIO does not honour the permission on a folder.
+        statements.append(_allow("Leftovers", ["s3:ListBucketMultipartUploads"], bucket_arn))
+    return statements
 
 
 def _encryption(request: PolicyRequest) -> Iterable[Statement]:
-    """The rights to a customer's KMS key. Amazon's own key for S3 needs none."""
+    """Yield the statement for a customer managed KMS key, if any. Amazon's own key for S3 needs none."""
     key = request.target.kms_key
     if not key:
         return
-    # The default region may give way to that of the credentials.
+    # The region of the credentials may override the default region.
     region = "*" if request.target.region in {"", DEFAULT_REGION} else request.target.region
     # The name has this ending in every partition, unlike the endpoint.
     condition: dict[str, Any] = {"StringLike": {"kms:ViaService": f"s3.{region}.amazonaws.com"}}
@@ -133,7 +136,7 @@ def _encryption(request: PolicyRequest) -> Iterable[Statement]:
 
 
 def _allow(sid: str, actions: Iterable[str], *resources: str) -> Statement:
-    resource = list(resources) if resources[1:] else resources[0]
+    resource = list(resources) if len(resources) > 1 else resources[0]
     return {"Sid": sid, "Effect": "Allow", "Action": list(actions), "Resource": resource}
 
 
@@ -143,4 +146,4 @@ def _policy(statements: list[Statement]) -> dict[str, Any]:
 
 def _escaped(text: str) -> str:
     """Escape the text for AWS. A character that no policy can hold becomes a wildcard for one character."""
-    return _BEYOND.sub("?", _SPECIAL.sub(lambda found: f"${{{found[0]}}}", text))
+    return _BEYOND.sub("?", _SPECIAL.sub(lambda match: f"${{{match[0]}}}", text))

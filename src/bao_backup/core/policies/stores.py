@@ -1,6 +1,6 @@
-"""The policies of each provider: the record `POLICIES` of the module that has the provider's name.
+"""The interface of the providers' policy modules, and the expiry rules that they translate.
 
-Expiry by a store's own lifecycle rules.
+Each provider has a module of the same name in this package, which defines `POLICIES`.
 """
 
 from __future__ import annotations
@@ -14,21 +14,21 @@ from bao_backup.core.policies.request import PolicyRequest
 from bao_backup.core.storage.providers import Provider
 from bao_backup.core.values import Value
 
-#: The file with the rules.
+#: The file that the lifecycle rules are written to.
 JSON = "lifecycle.json"
 
 
 class StorePolicies(NamedTuple):
     """The policies of one provider."""
 
-    #: Builds the bundle with the least rights.
+    #: Builds the least-privilege bundle.
     rights: Callable[[PolicyRequest], PolicyBundle]
     #: Builds the steps that set lifecycle rules. No steps if the store has no such rules.
     lifecycle: Callable[[PolicyRequest, tuple[Expiry, ...]], tuple[PolicyStep, ...]] = lambda *_: ()
 
 
 def load_policies(provider: Provider) -> StorePolicies:
-    """Load the provider's module in this package."""
+    """Import the provider's module in this package, and return its `POLICIES`."""
     policies: StorePolicies = import_module(f"{__package__}.{provider}").POLICIES
     return policies
 

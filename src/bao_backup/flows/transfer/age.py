@@ -27,7 +27,7 @@ from bao_backup.ports.keys import Identity
 
 AGE_MAGIC = b"age-encryption.org/v1\n"
 #: The limits of a header. 16 recipients with the largest accepted key, RSA of 4096 bits, need 12 KiB in 210
-#: lines. The library parses the header again after each line, and answers no signal meanwhile, so its time
+#: lines. The library parses the header again after each line, and handles no signal meanwhile, so its time
 #: grows with the product of both.
 MAX_HEADER_BYTES = 32 * 1024
 MAX_HEADER_LINES = 512
@@ -36,16 +36,16 @@ _HEADER_END = re.compile(rb"\n---[^\n]*\n")
 
 
 class Tally:
-    """The size and the digest of the chunks that have passed."""
+    """Tracks the size and SHA-256 of a stream of chunks."""
 
     def __init__(self, digest: Digest | None = None) -> None:
         self._digest = digest or hashlib.sha256()
         self.size = 0
-        #: Whether their source has ended.
+        #: Whether the stream was read to its end.
         self.ended = False
 
     def count(self, chunks: Iterable[bytes]) -> Iterator[bytes]:
-        """Yield the chunks, and count them."""
+        """Yield the chunks, adding each to the size and the digest."""
         for chunk in chunks:
             self._digest.update(chunk)
             self.size += len(chunk)
@@ -64,100 +64,107 @@ class Tally:
 
 
 def encrypted(snapshot: Proven, recipients: tuple[str, ...]) -> Proven:
-    """The snapshot as an age file; without recipients, as it is. It ends only if the snapshot is whole."""
+    """Yield the snapshot encrypted with age, followed by its contents. Without recipients, pass it through.
+
+    The stream ends normally only if the snapshot was verified.
+    """
     if not recipients:
         yield from snapshot
         return
-    found: list[Contents] = []
+    contents: list[Contents] = []
 
     def chunks() -> Iterator[bytes]:
-        for each in snapshot:
-            if isinstance(each, bytes):
-                yield each
+        for item in snapshot:
+            if isinstance(item, bytes):
+                yield item
             else:
-                found.append(each)
+                contents.append(item)
 
     with closing(snapshot), closing(BackgroundDigest()) as digest:
         tally = Tally(digest)
         with closing(encrypt(chunks(), recipients)) as ciphertext:
             yield from tally.count(ciphertext)
-        if not found:
+        if not contents:
             raise InternalError("encrypt", "the chunks ended without verified contents")
-        yield EncryptedContents(**asdict(found[0]), stored=tally.fingerprint, recipients=recipients)
+        yield EncryptedContents(**asdict(contents[0]), stored=tally.fingerprint, recipients=recipients)
 
 
 def encrypt(chunks: Iterable[bytes], recipients: Sequence[str]) -> Generator[bytes, None, None]:
-    """Yield an age file of the chunks. Errors of `chunks` pass unchanged."""
+    """Encrypt chunks into an age stream. Errors raised by `chunks` propagate unchanged."""
     import pyrage  # noqa: PLC0415 - most runs start without it
 
-    def failed(error: BaseException) -> Exception:
+    def translate_error(error: BaseException) -> Exception:
         return ConfigurationError("encrypt the backup", str(error), hint="check encryption.recipients")
 
     try:
-        keys = [parse_recipient(each) for each in recipients]
+        keys = [parse_recipient(recipient) for recipient in recipients]
     except ValueError as error:
-        raise failed(error) from None
-    return _pumped(lambda pipe: pyrage.encrypt_io(pipe, pipe, keys), chunks, failed)
+        raise translate_error(error) from None
+    return _pumped(lambda pipe: pyrage.encrypt_io(pipe, pipe, keys), chunks, translate_error)
 
 
 def decrypt(chunks: Iterable[bytes], identities: Sequence[object], name: str) -> Generator[bytes, None, None]:
-    """Yield what the age file `name` holds. Only a normal end means that it is complete.
+    """Decrypt the age file `name`. The plaintext is complete only if the generator ends normally.
 
-    Raises IdentityError if no identity fits its header, and ArchiveError. Errors of `chunks` pass unchanged.
+    Raises IdentityError if no identity matches the header, and ArchiveError for an invalid file. Errors
+    raised by `chunks` propagate unchanged.
     """
     import pyrage  # noqa: PLC0415 - most runs start without it
 
-    given = as_identities(identities)
-    keys = [key for identity in given for key in identity.keys]
+    age_identities = as_identities(identities)
+    keys = [key for identity in age_identities for key in identity.keys]
 
-    def failed(error: BaseException) -> Exception:
+    def translate_error(error: BaseException) -> Exception:
         if isinstance(error, pyrage.DecryptError) and "No matching keys" in str(error):
-            return none_fits(f"decrypt {name}", "not checked: none of the given identities matches", given)
+            return none_fits(
+                f"decrypt {name}", "not checked: none of the given identities matches", age_identities
+            )
         if isinstance(error, pyrage.DecryptError | OSError):
             return ArchiveError(f"decrypt {name}", "not a complete age file", details=str(error))
         return InternalError.unforeseen(f"decrypt {name}", error)
 
     return _pumped(
-        lambda pipe: pyrage.decrypt_io(pipe, pipe, keys), _with_bounded_header(chunks, name), failed
+        lambda pipe: pyrage.decrypt_io(pipe, pipe, keys), _with_bounded_header(chunks, name), translate_error
     )
 
 
 def _with_bounded_header(chunks: Iterable[bytes], name: str) -> Iterator[bytes]:
-    """Yield the chunks, but none before the header has ended within its limits. Raises ArchiveError."""
-    rest, head = iter(chunks), b""
-    for chunk in rest:
+    """Yield the chunks after checking that the age header is within its limits. Raises ArchiveError."""
+    source = iter(chunks)
+    head = b""
+    for chunk in source:
         head += chunk
-        end = _HEADER_END.search(head, 0, MAX_HEADER_BYTES)
-        size = end.end() if end else len(head)
+        header_end = _HEADER_END.search(head, 0, MAX_HEADER_BYTES)
+        header_size = header_end.end() if header_end else len(head)
         if not AGE_MAGIC.startswith(head[: len(AGE_MAGIC)]):
             # The library would also take ASCII armor, in which the header cannot be measured.
             raise ArchiveError(
                 f"decrypt {name}", "not a complete age file", details="the age header is missing"
             )
-        if size > MAX_HEADER_BYTES or head.count(b"\n", 0, size) > MAX_HEADER_LINES:
+        if header_size > MAX_HEADER_BYTES or head.count(b"\n", 0, header_size) > MAX_HEADER_LINES:
             limits = f"{MAX_HEADER_BYTES // 1024} KiB and {MAX_HEADER_LINES} lines"
             why = f"not a complete age file: its header exceeds {limits}"
             raise ArchiveError(f"decrypt {name}", why)
-        if end:
+        if header_end:
             break
     yield head
-    yield from rest
+    yield from source
 
 
 def as_identities(identities: Sequence[object]) -> Sequence[Identity]:
-    """The identities of a run's context, which other modules only pass on."""
+    """Cast the identities in a run's context, which are opaque to other modules, to their real type."""
     return cast("Sequence[Identity]", identities)
 
 
 def none_fits(doing: str, why: str, identities: Sequence[object], hint: str | None = None) -> IdentityError:
-    """The error for identities that do not fit. It names their entries that could not be tried."""
+    """Return the error for identities that do not match, listing any entries that could not be tried."""
     incomplete = [identity for identity in as_identities(identities) if identity.problems]
     untried = "".join(f"; in {identity.name}, {', and '.join(identity.problems)}" for identity in incomplete)
     return IdentityError(doing, why + untried, hint=incomplete[0].hint if incomplete else hint)
 
 
 def can_decrypt(identities: Sequence[object], recipients: Sequence[str]) -> bool:
-    """Whether one of the identities belongs to one of the recipients."""
+    """Return whether any of the identities matches any of the recipients, by a trial encryption."""
     try:
         return b"".join(decrypt(encrypt([b"probe"], recipients), identities, "a probe")) == b"probe"
     except ConfigurationError:  # also without recipients, or with an invalid one
@@ -165,14 +172,18 @@ def can_decrypt(identities: Sequence[object], recipients: Sequence[str]) -> bool
 
 
 class _Pipe:
-    """The file that the library reads and writes in its thread. Output leaves when input is used up."""
+    """The file object that pyrage reads and writes in its own thread.
+
+    Buffered output is handed to the caller whenever the input runs out.
+    """
 
     def __init__(self) -> None:
-        #: None: give up.
+        #: An empty chunk ends the input, and None aborts.
         self.inputs: SimpleQueue[bytes | None] = SimpleQueue()
         #: The output so far, and whether the library wants more input.
         self.outputs: SimpleQueue[tuple[bytes, bool] | BaseException] = SimpleQueue()
-        self._input, self._ended = io.BytesIO(), False
+        self._input = io.BytesIO()
+        self._ended = False
         self._written: list[bytes] = []
 
     def read(self, size: int = -1) -> bytes:
@@ -183,7 +194,8 @@ class _Pipe:
         chunk = self.inputs.get()
         if chunk is None:
             raise OSError("abandoned")
-        self._input, self._ended = io.BytesIO(chunk), not chunk
+        self._input = io.BytesIO(chunk)
+        self._ended = not chunk
         return self._input.read(size)
 
     def write(self, data: bytes) -> int:
@@ -191,40 +203,42 @@ class _Pipe:
         return len(data)
 
     def flush(self) -> None:
-        """Output leaves at the next read."""
+        """Do nothing: output is handed over when the input runs out."""
 
     def run(self, work: Callable[[Any], object]) -> None:
         try:
             work(self)
-        except BaseException as error:  # noqa: BLE001 - raised where the output is taken
+        except BaseException as error:  # noqa: BLE001 - raised in the consuming thread
             self.outputs.put(error)
         else:
             self._hand_over(more=False)
 
     def _hand_over(self, *, more: bool) -> None:
-        written, self._written = self._written, []
-        self.outputs.put((b"".join(written), more))
+        output = b"".join(self._written)
+        self._written = []
+        self.outputs.put((output, more))
 
 
 def _pumped(
     work: Callable[[Any], object], chunks: Iterable[bytes], failed: Callable[[BaseException], Exception]
 ) -> Generator[bytes, None, None]:
-    """Turn the library's loop over files into a generator.
+    """Run a file-to-file pyrage call in a thread, feeding it `chunks` and yielding its output.
 
-    The chunks are taken in the caller's thread, so that the library never sees, and wraps, their errors.
+    The chunks are read in the caller's thread, so that pyrage never sees or wraps their errors.
     """
-    pipe, source = _Pipe(), filter(None, chunks)
+    pipe = _Pipe()
+    source = filter(None, chunks)
     thread = threading.Thread(target=pipe.run, args=(work,), name="age", daemon=True)
     thread.start()
     try:
-        more = True
-        while more:
+        needs_input = True
+        while needs_input:
             chunk = next(source, b"")
-            done = pipe.outputs.get()
-            if isinstance(done, BaseException):
-                raise failed(done) from done
-            output, more = done
-            if chunk and not more:
+            result = pipe.outputs.get()
+            if isinstance(result, BaseException):
+                raise failed(result) from result
+            output, needs_input = result
+            if chunk and not needs_input:
                 raise failed(OSError("unexpected data after the end"))
             pipe.inputs.put(chunk)
             if output:

@@ -1,6 +1,6 @@
-"""Passes chunks from one thread to another, so that reading and verifying overlap with sending.
+"""Passes chunks between threads, so that reading, verifying, hashing and uploading overlap.
 
-Computes a stream's SHA-256 in a thread of its own, beside the thread that reads and verifies.
+`ChunkQueue` is the bounded queue that `read_ahead` and `BackgroundDigest` are built on.
 """
 
 from __future__ import annotations
@@ -16,16 +16,16 @@ from bao_backup.flows.cancellation import Cancellation
 
 #: How often a waiting thread checks for a cancellation, in seconds.
 CHECK_EVERY = 0.25
-#: How many chunks, of at most 1 MiB each, may wait.
+#: The capacity of a queue, in chunks of at most 1 MiB.
 MOST_WAITING = 4
 
 
 def _nothing() -> None:
-    """Check nothing."""
+    """Do nothing."""
 
 
 class Handover:
-    """A queue of chunks between the thread that checks them and the thread that sends them."""
+    """A bounded queue of chunks between a producer thread and a consumer thread."""
 
     def __init__(self) -> None:
         self._changed = threading.Condition()
@@ -35,7 +35,7 @@ class Handover:
         self._taken = True
 
     def put(self, chunk: bytes) -> bool:
-        """Add a chunk as soon as there is space. Returns False if the other thread accepts no more."""
+        """Add a chunk, blocking while the queue is full. Return False if the consumer has stopped."""
         with self._changed:
             self._changed.wait_for(lambda: len(self._waiting) < MOST_WAITING or not self._taken)
             self._waiting.append(chunk)
@@ -43,21 +43,22 @@ class Handover:
             return self._taken
 
     def end(self, error: BaseException | None = None) -> None:
-        """Mark the end. With an error, waiting chunks are dropped."""
+        """Signal the end of the stream. With an error, the consumer gets it instead of the queued chunks."""
         with self._changed:
-            self._ended, self._error = True, error
+            self._ended = True
+            self._error = error
             self._changed.notify_all()
 
     def refuse(self) -> None:
-        """Accept no more chunks, so that the other thread stops."""
+        """Accept no more chunks, so that the producer stops."""
         with self._changed:
             self._taken = False
             self._changed.notify_all()
 
     def chunks(self, check: Callable[[], None] = _nothing) -> Generator[bytes, None, None]:
-        """Yield the chunks until their end. Raises the error that `end` got.
+        """Yield chunks until the stream ends. Raises the error that was passed to `end`.
 
-        While it waits, it calls `check` regularly. An exception of `check` ends the wait.
+        `check` is called periodically while waiting, and can raise to abort the wait.
         """
         while True:
             with self._changed:
@@ -77,30 +78,30 @@ def ahead(source: Generator[bytes, None, None], stop: Cancellation) -> Generator
 
     A cancellation takes effect also while the source waits for data.
     """
-    handover = Handover()
+    queue = Handover()
 
     def run() -> None:
         try:
             with closing(source):
                 for chunk in source:
-                    if not handover.put(chunk):
+                    if not queue.put(chunk):
                         return
-        except BaseException as error:  # noqa: BLE001 - raised where the chunks are taken
-            handover.end(error)
+        except BaseException as error:  # noqa: BLE001 - raised in the consuming thread
+            queue.end(error)
         else:
-            handover.end()
+            queue.end()
 
     thread = threading.Thread(target=run, name="read ahead", daemon=True)
     thread.start()
     try:
-        yield from handover.chunks(stop.raise_if_cancelled)
+        yield from queue.chunks(stop.raise_if_cancelled)
     finally:
-        handover.refuse()
+        queue.refuse()
         thread.join(CHECK_EVERY)
 
 
 class BackgroundDigest:
-    """A SHA-256 whose `update` only waits while the thread is several chunks behind. It must be closed."""
+    """Computes a SHA-256 in its own thread. `update` blocks only if the queue is full. Must be closed."""
 
     def __init__(self) -> None:
         self._handover = Handover()
@@ -122,7 +123,7 @@ class BackgroundDigest:
         return self._result
 
     def close(self) -> None:
-        """End the thread. It only has to hash the few chunks that wait."""
+        """Wait for the thread to hash the few queued chunks and exit."""
         self._handover.end()
         self._thread.join()
 

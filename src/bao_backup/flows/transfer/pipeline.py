@@ -1,8 +1,8 @@
-"""Uploads a stream while it is checked: one thread reads and checks, one uploads, the caller waits.
+"""Uploads a stream while verifying it: one thread reads and verifies, one uploads, and the caller waits.
 
-The caller notices signals at once. The two threads run in parallel, since their slow parts (TLS, inflating,
-hashing, requests) release the interpreter's lock. The source is never read inside the store's call: it may
-itself ask the store something, and a store's library may not support that.
+The caller handles signals immediately. The two threads run in parallel, since their slow parts (TLS,
+decompression, hashing, requests) release the GIL. The source is never read inside the store's call: it may
+itself call the store, whose library may not be re-entrant.
 """
 
 from __future__ import annotations
@@ -23,31 +23,31 @@ from bao_backup.ports import Clock, Store
 #: How long a store may take to abort an upload when the run must end, in seconds.
 ABORT_GRACE = 10.0
 
-#: The largest number of attempts at one upload.
+#: Includes the first attempt.
 UPLOAD_ATTEMPTS = 3
 
-#: Yields chunks, and returns their verified contents.
+#: Yields chunks, and finally their verified `Contents`.
 Proven = Generator[bytes | Contents, None, None]
 #: Waits until this number of bytes may be sent.
 Limit = Callable[[int], None]
 
 
 def limited(rate: int, part_size: int, clock: Clock, wait: Callable[[float], None]) -> Limit | None:
-    """A limit of `rate` bytes a second on average; None for rate 0, no limit.
+    """Return a throttle for an average of `rate` bytes per second, or None if `rate` is 0 (unlimited).
 
-    After a pause, at most one second's worth of bytes, and at most one part, are sent at once. `wait` raises
-    when the run is cancelled, as `Cancellation.wait` does.
+    A burst after idling is limited to one second's worth of bytes, and to one part. `wait` raises when the
+    run is cancelled, as `Cancellation.wait` does.
     """
     if not rate:
         return None
-    pace = RateLimit(rate, min(rate, part_size))
+    rate_limit = RateLimit(rate, min(rate, part_size))
 
-    def hold(size: int) -> None:
-        seconds = pace.wait_for(size, clock.monotonic())
-        if seconds:
-            wait(seconds)
+    def throttle(size: int) -> None:
+        delay = rate_limit.wait_for(size, clock.monotonic())
+        if delay:
+            wait(delay)
 
-    return hold
+    return throttle
 
 
 class _Transfer:
@@ -64,7 +64,7 @@ class _Transfer:
         self.error: BaseException | None = None
 
     def prove(self) -> None:
-        """Read the source. Only its normal end lets the upload complete."""
+        """Feed the source into the queue. The upload can only complete if the source ends normally."""
         try:
             for chunk in self._source:
                 if not isinstance(chunk, bytes):
@@ -105,15 +105,16 @@ def transfer(
     grace: float = ABORT_GRACE,
     limit: Limit | None = None,
 ) -> tuple[Stored, Contents]:
-    """Store the chunks at `key`, no faster than `limit`. The source returns their verified contents.
+    """Upload the chunks to `key`, throttled by `limit`. Return the object and its verified contents.
 
     Returns when the store has the whole object. After a failure, the upload is aborted before the error is
     raised. The source notices a cancellation at its next chunk.
     """
     work = _Transfer(store, key, chunks, limit)
-    proving, uploading = _start(work.prove, "prove"), _start(work.upload, "upload")
-    while uploading.is_alive():
-        uploading.join(CHECK_EVERY)
+    reader = _start(work.prove, "prove")
+    uploader = _start(work.upload, "upload")
+    while uploader.is_alive():
+        uploader.join(CHECK_EVERY)
         error = stop.peek()
         if error is not None:
             stop.wake()
@@ -122,9 +123,9 @@ def transfer(
                 # The store does not respond. Nothing is visible, since the upload is incomplete. A later run
                 # removes it.
                 raise error
-    while proving.is_alive():  # the upload failed: do not wait for the source
+    while reader.is_alive():  # the upload failed: do not wait for the source
         stop.wake()
-        proving.join(CHECK_EVERY)
+        reader.join(CHECK_EVERY)
     if work.error is not None:
         raise work.error
     assert work.stored is not None and work.contents is not None  # noqa: S101, PT018 - a normal end has both
@@ -134,7 +135,7 @@ def transfer(
 def transfer_with_restarts(
     store: Store, key: str, read: Callable[[], Proven], context: RunContext, limit: Limit | None = None
 ) -> tuple[Stored, Contents]:
-    """As `transfer`, for data that can be read again: start the upload anew if the store asks for that."""
+    """Upload like `transfer`, restarting with a fresh `read()` after a restartable storage error."""
     for attempt in range(1, UPLOAD_ATTEMPTS):
         try:
             return transfer(store, key, read(), context.cancellation, limit=limit)

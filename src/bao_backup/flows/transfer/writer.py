@@ -20,13 +20,13 @@ class SnapshotWriter:
     """Stores snapshots, encrypted if the target has recipients. Each method raises as `transfer`."""
 
     store: Store
-    #: Those of the resolved target: see `core/documents/recipients.py`.
+    #: The age recipients of the resolved target: see `core/documents/recipients.py`.
     recipients: tuple[str, ...]
     context: RunContext
     limit: Limit | None = None
 
     def key_for(self, key: str) -> str:
-        """The key that a plain snapshot gets in this target."""
+        """Return the key under which this target stores the plain snapshot `key`."""
         return stored_key(key, encrypted=bool(self.recipients))
 
     def write_stream(self, key: str, snapshot: Proven, grace: float) -> tuple[Stored, Contents]:
@@ -39,7 +39,7 @@ class SnapshotWriter:
         return self._upload(self.key_for(key), lambda: encrypted(read(), self.recipients))
 
     def write_ciphertext(self, key: str, read: Callable[[], Proven]) -> tuple[Stored, Contents]:
-        """Store an encrypted backup byte for byte. Other recipients would need a private key."""
+        """Store an encrypted backup unchanged. Re-encrypting it would require a private key."""
         if not is_encrypted(key):
             raise InternalError(f"write {key}", "only an encrypted backup is stored as it is")
         return self._upload(key, read)
